@@ -38,7 +38,7 @@ pub(crate) fn configure() {
         const DEFAULT_ARENAS_PER_CPU: u64 = 8;
         // Each arena keeps up to the threshold, and reserves address space in steps of 64 MiB. So the threshold rises
         // only if the memory would do for more arenas than the default.
-        let arenas = (memory::size() / (32 << 20)).min(memory::ulimit() / (512 << 20)).max(1);
+        let arenas = memory::plan().arenas_max();
         // SAFETY: these calls take and return only numbers.
         unsafe {
             let cpus = libc::sysconf(libc::_SC_NPROCESSORS_ONLN).max(1) as u64;

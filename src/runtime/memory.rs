@@ -21,10 +21,11 @@
 //! A node with under 4 GiB of memory splits its log into smaller segments. A node's log retains at most one entry
 //! for every 320 bytes of memory.
 
-use crate::runtime::system;
+use crate::runtime::memory_plan::{MARGIN_MAX, MemoryPlan};
+use crate::runtime::system::{self, soft_limit};
 use parking_lot::Mutex;
 use rustix::io::Errno;
-use rustix::process::{Resource, getrlimit};
+use rustix::process::Resource;
 use rustix::time::{ClockId, clock_gettime};
 use std::fs::File;
 use std::io;
@@ -43,11 +44,6 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The size of each buffer for a client's replies while memory [is short](is_short).
 const SHORT_REPLY_BUFFER_BYTES: usize = 8 << 10;
-/// A node with less memory has smaller queues; see [`scaled`].
-const AMPLE_BYTES: u64 = 4 << 30;
-/// The margin is an eighth of the memory, and room for two copies of the longest default value.
-const MARGIN_BASE: u64 = 32 << 20;
-const MARGIN_MAX: u64 = 512 << 20;
 /// The kernel's stack and records for a thread, which a cgroup counts too.
 const THREAD_KERNEL_BYTES: u64 = 28 << 10;
 /// The unsent bytes in a client's socket, before [scaling](scaled). The kernel adds up to one segment to them.
@@ -59,6 +55,7 @@ const VALIDITY_MS_MAX: i64 = 100;
 /// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
 const UNLIMITED: i64 = i64::MAX / 4;
 
+static PLAN: LazyLock<MemoryPlan> = LazyLock::new(system::memory_plan);
 static LIMITS: LazyLock<MemorySizes> = LazyLock::new(MemorySizes::limits);
 /// Stays open, so that a measurement needs no free descriptor.
 static STATUS: LazyLock<Mutex<Option<File>>> = LazyLock::new(|| Mutex::new(File::open("/proc/self/status").ok()));
@@ -97,8 +94,11 @@ struct MemorySizes {
 
 impl MemorySizes {
     fn limits() -> MemorySizes {
-        let ulimit = |resource| getrlimit(resource).current.unwrap_or(u64::MAX);
-        MemorySizes { resident: system::memory(), data: ulimit(Resource::Data), address_space: ulimit(Resource::As) }
+        MemorySizes {
+            resident: PLAN.physical,
+            data: soft_limit(Resource::Data),
+            address_space: soft_limit(Resource::As),
+        }
     }
 
     fn in_use(status: Option<&File>) -> Option<MemorySizes> {
@@ -131,9 +131,14 @@ impl MemorySizes {
     }
 }
 
-/// Returns the tightest limit on the memory of this process, as it was at the start.
+/// Returns the shares of the memory, for the limits that this process had at the start.
+pub(crate) fn plan() -> &'static MemoryPlan {
+    &PLAN
+}
+
+/// Returns the usable memory: the tightest limit on this process, as it was at the start.
 pub(crate) fn size() -> u64 {
-    LIMITS.resident.min(ulimit())
+    PLAN.usable()
 }
 
 /// Returns the memory of this process that the kernel cannot reclaim without swap.
@@ -143,7 +148,7 @@ pub(crate) fn resident_bytes() -> Option<u64> {
 
 /// Returns the lower of `ulimit -d` and `ulimit -v`.
 pub(crate) fn ulimit() -> u64 {
-    LIMITS.data.min(LIMITS.address_space)
+    PLAN.ulimit
 }
 
 /// Returns the least [`size`] of this node and the voters. Entries must fit all of them.
@@ -155,14 +160,14 @@ pub(crate) fn set_peers_size(bytes: u64) {
     PEERS_SIZE.store(bytes, Relaxed);
 }
 
-/// Returns the size of a queue that may hold `bytes` on a node with ample memory.
+/// See [`MemoryPlan::scaled`].
 pub(crate) fn scaled(bytes: u64) -> u64 {
-    bytes * size().min(AMPLE_BYTES) / AMPLE_BYTES
+    PLAN.scaled(bytes)
 }
 
 /// Returns how many unsent bytes a client's socket should hold, unless the node has ample memory.
 pub(crate) fn socket_unsent_max() -> Option<u32> {
-    (size() < AMPLE_BYTES).then(|| scaled(SOCKET_UNSENT_BYTES) as u32)
+    (!PLAN.is_ample()).then(|| scaled(SOCKET_UNSENT_BYTES) as u32)
 }
 
 /// Records how many sockets of clients accept no more bytes.
@@ -172,7 +177,7 @@ pub(crate) fn set_full_sockets(count: usize) {
 }
 
 pub(crate) fn margin() -> u64 {
-    (size() / 8 + MARGIN_BASE).min(size() / 4).min(MARGIN_MAX)
+    PLAN.margin()
 }
 
 /// Begins to limit claims. Until then, and so in tools and during recovery, all memory counts as free.
@@ -230,9 +235,9 @@ pub(crate) fn for_command() -> usize {
     free(Claim::Client).max(COMMAND_BYTES_MIN)
 }
 
-/// Returns the bytes that each budget of clients keeps in any shortage, so that small requests go on.
+/// See [`MemoryPlan::floor`].
 pub(crate) fn floor() -> usize {
-    (margin() / 16) as usize
+    PLAN.floor()
 }
 
 /// Whether a budget that holds `bytes` for clients must stop growing.

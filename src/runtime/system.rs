@@ -2,6 +2,7 @@
 //! not need itself, so that they can never prevent an election, a new segment or a link to a peer. A limit that cannot
 //! be read is ignored.
 
+use crate::runtime::memory_plan::MemoryPlan;
 use rustix::process::{Resource, Rlimit, getrlimit, getuid, setrlimit};
 use std::fs;
 use std::os::fd::AsRawFd;
@@ -21,11 +22,6 @@ const OWN_MAPS: usize = 4096;
 const MAPS_PER_THREAD: usize = 4;
 /// Threads for unauthenticated connections on the peer port, and for requests on the admin port.
 const THREADS_OF_PORTS: usize = 64 + 16;
-/// Memory that a client can tie up without a large request: its thread's stack, its receive buffer and its unread
-/// responses.
-const CONNECTION_BYTES: u64 = 192 << 10;
-/// Maximum memory for the requests and replies of all clients.
-const CLIENT_BYTES_MAX: u64 = 1 << 30;
 
 /// Returns the connection limit, which is `wanted` or less if the system allows fewer, and a message for each system
 /// limit that lowers it. `files` is the number of files in the data directory.
@@ -47,7 +43,7 @@ pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec
 /// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the
 /// lowest free number, so a high one means that few are left.
 pub(crate) fn has_spare_files(connection: &impl AsRawFd) -> bool {
-    let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let allowed = soft_limit(Resource::Nofile);
     connection.as_raw_fd() as u64 <= allowed / 4 * 3
 }
 
@@ -61,9 +57,19 @@ pub(crate) fn memory_max() -> u64 {
     memory_max_bytes(Path::new("/"))
 }
 
-/// Returns the memory budget for the requests, replies and sessions of all clients.
-pub(crate) fn client_bytes() -> usize {
-    (memory() / 4).min(CLIENT_BYTES_MAX) as usize
+/// Returns the plan for the present limits on this process.
+pub(super) fn memory_plan() -> MemoryPlan {
+    memory_plan_in(Path::new("/"))
+}
+
+fn memory_plan_in(root: &Path) -> MemoryPlan {
+    let ulimit = soft_limit(Resource::Data).min(soft_limit(Resource::As));
+    MemoryPlan { physical: memory_bytes(root), physical_max: memory_max_bytes(root), ulimit }
+}
+
+/// Returns `u64::MAX` for a resource without a limit.
+pub(super) fn soft_limit(resource: Resource) -> u64 {
+    getrlimit(resource).current.unwrap_or(u64::MAX)
 }
 
 /// Returns the default memory limit of the keydir.
@@ -73,17 +79,7 @@ pub fn index_bytes() -> u64 {
 
 /// Returns the default memory limit of a keydir that takes `loaded` bytes at startup.
 pub(crate) fn index_bytes_for(loaded: u64) -> u64 {
-    index_bytes_in(Path::new("/"), loaded)
-}
-
-fn index_bytes_in(root: &Path, loaded: u64) -> u64 {
-    let share = |memory: u64| memory / 10 * 6;
-    let memory = memory_bytes(root);
-    if loaded < share(memory) {
-        return share(memory);
-    }
-    // Releases up to 0.2.0 ignored `memory.high`. An upgrade must not stop the writes of a node that fits below it.
-    share(memory_max_bytes(root)).min(memory)
+    memory_plan().index_bytes(loaded)
 }
 
 /// Raises the soft limit on open files to the hard limit. If that fails, the current limit stays.
@@ -137,14 +133,12 @@ fn maps_for_clients(root: &Path, files: usize) -> (usize, String) {
 
 /// Returns how many connections fit into a third of the memory, and a description of the limit with its remedy.
 fn memory_for_clients(root: &Path) -> (usize, String) {
-    // This is the worst case, which only has to stay clear of the OOM killer.
-    let memory = memory_max_bytes(root);
-    let allowed = usize::try_from(memory / 3 / CONNECTION_BYTES).unwrap_or(usize::MAX).max(1);
+    let plan = memory_plan_in(root);
     (
-        allowed,
+        plan.connections(),
         format!(
             "the node may use {} MiB of memory, and connections a third of it; give it more memory for more",
-            memory >> 20
+            plan.physical_max >> 20
         ),
     )
 }

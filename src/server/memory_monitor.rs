@@ -38,7 +38,7 @@ pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, history_limit
             let index = store.index_bytes() as i64;
             let history = store.history().bytes() as i64;
             // Deletes add to the history, and are never refused.
-            let history_to_come = (history_limit.min(memory::size() / 8) as i64 - history).max(0);
+            let history_to_come = (history_limit.min(memory::plan().history_reserve_max()) as i64 - history).max(0);
             let free = memory::balance(Claim::Index);
             // The gaps in the heap may be too small for the index, so they must not stand in for the whole margin.
             let reusable = trimmer.reusable_bytes(index).min(margin / 2);

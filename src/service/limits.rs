@@ -2,6 +2,7 @@
 //! the native protocol are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
 use crate::runtime::memory;
+use crate::runtime::memory_plan::{COMMAND_MEMORY, MemoryPlan};
 use crate::storage::files::record::{MAX_LARGE_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
 use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES};
@@ -12,13 +13,6 @@ use std::time::Duration;
 /// The default of `--command-time`. No other transaction or script runs meanwhile. A script that reads ten million
 /// items takes over 10 s on a slow machine.
 pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(30);
-/// The least default of `--command-memory`. It holds the changes of a full entry, and the input that they came from.
-const COMMAND_MEMORY: usize = 384 << 20;
-
-/// Returns the default of `--command-memory` for a node with this much memory.
-pub(crate) fn default_command_memory(memory: u64) -> u64 {
-    (memory / 8).max(COMMAND_MEMORY as u64)
-}
 
 /// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read
 /// and then set with a TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands
@@ -36,10 +30,9 @@ pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// it has listed, and its origin.
 const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
 
-/// Returns [`ENTRY_BYTES_MAX`], or less if a node is small. Hints, backups and catch-up read whole entries, also when the
-/// index has filled the rest of the memory.
+/// Returns [`ENTRY_BYTES_MAX`], or less if this node or a voter is small.
 pub(crate) fn entry_bytes_max() -> usize {
-    (memory::smallest_size() / 8).min(ENTRY_BYTES_MAX as u64) as usize
+    MemoryPlan::of(memory::smallest_size()).entry_bytes_max().min(ENTRY_BYTES_MAX as u64) as usize
 }
 
 /// A change to a large string rewrites whole pieces of this size.
@@ -47,7 +40,7 @@ pub(crate) const PIECE_BYTES: usize = 4 << 10;
 
 /// Returns the size of a cache that holds `bytes_max` on a node with ample memory.
 pub(super) fn cache_bytes(bytes_max: usize) -> usize {
-    (memory::size() / 64).min(bytes_max as u64) as usize
+    memory::plan().cache_bytes_max().min(bytes_max as u64) as usize
 }
 
 /// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.

@@ -15,8 +15,6 @@ use crate::storage::log::jobs::MergeJob;
 /// The default budget, which is at most `1 / DISK_DIVISOR` of the disk.
 const DISK_BYTES: u64 = 2 << 30;
 const DISK_DIVISOR: u64 = 4;
-/// The default is also at most this many times the memory, because each deletion without a hint stays in memory.
-const MEMORY_FACTOR: u64 = 2;
 /// A corrupt entry without a hint stops a sole voter, which has no peer to repair it.
 const SOLE_VOTER_BYTES: u64 = 256 << 20;
 /// The time and the memory that startup takes follow the changes, not their bytes. So each counts at least this much.
@@ -31,7 +29,7 @@ impl<C: Clone> Replica<C> {
     fn history_budget_bytes(&self) -> Option<u64> {
         let disk = self.surroundings.own_disk;
         let default = if self.membership().is_sole_voter(self.node.id()) { SOLE_VOTER_BYTES } else { DISK_BYTES };
-        let default = default.min(self.log.sizing.memory_bytes.saturating_mul(MEMORY_FACTOR));
+        let default = default.min(self.log.sizing.plan().history_disk_bytes_max());
         let has_archiver = self.first_unarchived().is_some();
         match if has_archiver { self.maintenance.archive_budget } else { self.maintenance.history_budget } {
             HistoryBudget::None => None,

@@ -57,8 +57,8 @@ fn memory_is_the_smallest_limit_of_all_groups() {
 #[test]
 fn keys_get_six_tenths_of_a_small_group() {
     let group = [("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "1000000\n")];
-    assert_eq!(index_bytes_in(machine(&group).path(), 0), 600_000);
-    assert_eq!(index_bytes_in(machine(&group).path(), 700_000), 600_000);
+    assert_eq!(memory_plan_in(machine(&group).path()).index_bytes(0), 600_000);
+    assert_eq!(memory_plan_in(machine(&group).path()).index_bytes(700_000), 600_000);
 }
 
 #[test]
@@ -70,8 +70,8 @@ fn memory_high_lowers_the_budgets_but_does_not_stop_an_index_that_has_outgrown_i
         ("sys/fs/cgroup/apps/memory.high", "1000000\n"),
     ]);
     assert_eq!(memory_bytes(machine.path()), 1_000_000);
-    assert_eq!(index_bytes_in(machine.path(), 500_000), 600_000);
-    assert_eq!(index_bytes_in(machine.path(), 700_000), 1_000_000);
+    assert_eq!(memory_plan_in(machine.path()).index_bytes(500_000), 600_000);
+    assert_eq!(memory_plan_in(machine.path()).index_bytes(700_000), 1_000_000);
     assert_eq!(memory_for_clients(machine.path()).0, 455);
 }
 

@@ -20,8 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Redis lets a subscriber fall 32 MiB behind, and messages take up to twice their length in memory.
-const MESSAGE_BYTES_MIN: usize = 64 << 20;
 /// A shortage of the node does not refuse a reservation of this size, such as the one of a blocked worker.
 const SPARED_BYTES: usize = 16 << 10;
 
@@ -40,14 +38,14 @@ pub(crate) struct ClientMemory {
 impl ClientMemory {
     /// Divides `total` bytes.
     pub(crate) fn new(total: usize) -> ClientMemory {
-        let eighth = total / 8;
+        let shares = memory::plan().client_shares(total);
         ClientMemory {
-            input: Arc::new(InputBudget::new(2 * eighth)),
-            in_flight: Arc::new(AdmissionControl::new(eighth.min((memory::size() / 32) as usize))),
-            output: Share::new(3 * eighth, Arc::default()),
-            session: Share::new(2 * eighth, Arc::default()),
-            watch: Share::new(eighth, Arc::default()),
-            message: Share::new(MESSAGE_BYTES_MIN.clamp(eighth, 2 * eighth), Arc::default()),
+            input: Arc::new(InputBudget::new(shares.input)),
+            in_flight: Arc::new(AdmissionControl::new(shares.in_flight)),
+            output: Share::new(shares.output, Arc::default()),
+            session: Share::new(shares.session, Arc::default()),
+            watch: Share::new(shares.watch, Arc::default()),
+            message: Share::new(shares.message, Arc::default()),
             message_holders: Arc::default(),
         }
     }

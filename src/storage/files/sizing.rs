@@ -1,16 +1,15 @@
 //! How the memory of a node bounds its files and its log. Hints, merges, snapshots and scrubs hold the hint of a whole
 //! file in memory, and the hint of a segment with small values is about as long as the segment.
 
-/// A hint takes at most this part of the memory.
-const HINT_DIVISOR: u64 = 64;
+use crate::runtime::memory_plan::MemoryPlan;
+
 /// A segment holds at least one full append. Tests have smaller appends.
 const SEGMENT_STEP: u64 = if cfg!(test) { 8 << 10 } else { 1 << 20 };
-/// The offset and the outcome of a log entry take about 10 bytes, and all entries get 1/32 of the memory.
-const MEMORY_PER_ENTRY: u64 = 10 * 32;
 
 /// The memory that the storage plans with.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizing {
+    /// The usable memory of the node.
     pub(crate) memory_bytes: u64,
     /// Whether `--segment-bytes` is set.
     pub(crate) has_fixed_segments: bool,
@@ -23,9 +22,13 @@ impl Sizing {
         Sizing { memory_bytes, has_fixed_segments: false }
     }
 
+    pub(crate) fn plan(self) -> MemoryPlan {
+        MemoryPlan::of(self.memory_bytes)
+    }
+
     /// A data file ends once its hint has this size.
     pub(in crate::storage) fn hint_bytes_max(self) -> u64 {
-        self.memory_bytes / HINT_DIVISOR
+        self.plan().hint_bytes_max()
     }
 
     /// The length of a new log segment. Data files, the reserve, spare segments and the headroom keep following the
@@ -37,8 +40,8 @@ impl Sizing {
         usual_bytes.min(self.hint_bytes_max().next_multiple_of(SEGMENT_STEP))
     }
 
-    /// The number of entries that the log retains for followers, however small the entries are.
+    /// See [`MemoryPlan::retained_entries_max`].
     pub(crate) fn retained_entries_max(self) -> u64 {
-        self.memory_bytes / MEMORY_PER_ENTRY
+        self.plan().retained_entries_max()
     }
 }

@@ -12,12 +12,9 @@ use crate::storage::index::keydir::{IndexedValue, ValueEntry};
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 
-/// Hints are buffered until they exceed this size or one `HINT_MEMORY_DIVISOR`th of the memory; then their keys are
-/// loaded. The limit is small in tests, which have small files.
+/// Hints are buffered until they exceed this size or their share of the memory; then their keys are loaded. The limit
+/// is small in tests, which have small files.
 const HINT_BUFFER_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
-const HINT_MEMORY_DIVISOR: u64 = 16;
-/// An index that takes so many such parts of the memory is beyond its default limit.
-const CROWDED_STEPS: u64 = 10;
 
 /// Buffers hints and loads their keys in rounds.
 pub(in crate::storage) struct Loader<'a> {
@@ -36,7 +33,7 @@ pub(in crate::storage) struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     pub(in crate::storage) fn new(store: &'a Store, sizing: Sizing) -> Loader<'a> {
-        let step_bytes = sizing.memory_bytes / HINT_MEMORY_DIVISOR;
+        let step_bytes = sizing.plan().hint_buffer_bytes_max();
         let max_bytes = HINT_BUFFER_BYTES.min(step_bytes);
         Loader {
             store,
@@ -45,7 +42,7 @@ impl<'a> Loader<'a> {
             bytes: 0,
             max_bytes,
             rounds: 0,
-            crowded_bytes: CROWDED_STEPS * step_bytes,
+            crowded_bytes: sizing.plan().crowded_index_bytes(),
             step_bytes,
         }
     }

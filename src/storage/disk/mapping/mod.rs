@@ -37,7 +37,7 @@ use read_ahead::{MappedPages, ReadAhead, RecentMisses, request_in_steps};
 use sigbus::{MappingEntry, register};
 use std::{cell::RefCell, fmt, fs::File, io, ops::Range, path::Path, sync::Arc};
 
-static RECENT_MISSES: RecentMisses = RecentMisses::new(memory::size);
+static RECENT_MISSES: RecentMisses = RecentMisses::new(|| memory::plan().page_cache_bytes());
 
 thread_local! {
     static READ_AHEAD: RefCell<ReadAhead> = const { RefCell::new(ReadAhead::new()) };

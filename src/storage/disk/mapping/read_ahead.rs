@@ -47,20 +47,20 @@ pub(super) trait MappedPages {
 pub(super) struct RecentMisses {
     /// By the address of the window.
     counts: Mutex<BTreeMap<usize, u8>>,
-    /// Returns the memory of the node.
-    memory_bytes: fn() -> u64,
+    /// Returns the assumed size of the page cache.
+    page_cache_bytes: fn() -> u64,
 }
 
 impl RecentMisses {
-    pub(super) const fn new(memory_bytes: fn() -> u64) -> RecentMisses {
-        RecentMisses { counts: Mutex::new(BTreeMap::new()), memory_bytes }
+    pub(super) const fn new(page_cache_bytes: fn() -> u64) -> RecentMisses {
+        RecentMisses { counts: Mutex::new(BTreeMap::new()), page_cache_bytes }
     }
 
     /// Counts a miss, and returns whether the window is now worth reading.
     fn add(&self, window: usize) -> bool {
         let mut counts = self.counts.lock();
         // If the misses are spread over more windows than the page cache holds, whole windows would evict each other.
-        if (counts.len() * WINDOW_BYTES) as u64 > (self.memory_bytes)() / 2 {
+        if (counts.len() * WINDOW_BYTES) as u64 > (self.page_cache_bytes)() {
             counts.clear();
         }
         let count = counts.entry(window).or_default();

@@ -50,12 +50,12 @@ impl ColdFile {
             disk_reads: Cell::new(0),
             probes: Cell::new(0),
             requests: Cell::new(0),
-            misses: RecentMisses::new(|| 1 << 30),
+            misses: RecentMisses::new(|| 512 << 20),
         }
     }
 
     fn larger_than_memory() -> ColdFile {
-        ColdFile { misses: RecentMisses::new(|| FILE_BYTES as u64 / 10), ..ColdFile::new() }
+        ColdFile { misses: RecentMisses::new(|| FILE_BYTES as u64 / 20), ..ColdFile::new() }
     }
 
     fn load(&self, pages: impl Iterator<Item = usize>) {

@@ -1,0 +1,190 @@
+//! Every share of a node's memory, as a pure function of the limits on the process. The shares are ceilings, and
+//! together exceed the memory; [`memory`](crate::runtime::memory) says how much is free.
+//!
+//! A share starts from one of two bases:
+//!
+//! | base | is the least of | shares |
+//! |---|---|---|
+//! | *physical* memory | the machine's memory, `memory.max`, `memory.high` | the index, clients, one command |
+//! | *usable* memory | the physical memory, `ulimit -d`, `ulimit -v` | all others |
+//!
+//! The number of connections, and an index that has outgrown its share, start from the physical memory without
+//! `memory.high`.
+
+/// A node with less usable memory has smaller queues.
+const AMPLE_BYTES: u64 = 4 << 30;
+/// The margin is an eighth of the memory, and room for two copies of the longest default value.
+const MARGIN_BASE: u64 = 32 << 20;
+pub(super) const MARGIN_MAX: u64 = 512 << 20;
+/// Maximum memory for the requests and replies of all clients.
+const CLIENT_BYTES_MAX: u64 = 1 << 30;
+/// Redis lets a subscriber fall 32 MiB behind, and messages take up to twice their length in memory.
+const MESSAGE_BYTES_MIN: usize = 64 << 20;
+/// Memory that a client can tie up without a large request: its thread's stack, its receive buffer and its unread
+/// responses.
+const CONNECTION_BYTES: u64 = 192 << 10;
+/// The least default of `--command-memory`. It holds the changes of a full entry, and the input that they came from.
+pub(crate) const COMMAND_MEMORY: usize = 384 << 20;
+/// The offset and the outcome of a log entry take about this much.
+const RETAINED_ENTRY_BYTES: u64 = 10;
+
+/// The limits on the memory of a process, in bytes. `u64::MAX` stands for no limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemoryPlan {
+    /// Beyond this resident size, the kernel throttles or kills the process.
+    pub(super) physical: u64,
+    /// Beyond this resident size, the kernel kills the process. At least `physical`.
+    pub(super) physical_max: u64,
+    /// The lower of `ulimit -d` and `ulimit -v`.
+    pub(super) ulimit: u64,
+}
+
+/// The limits of the budgets that all clients share, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClientShares {
+    pub(crate) input: usize,
+    pub(crate) in_flight: usize,
+    pub(crate) output: usize,
+    pub(crate) session: usize,
+    pub(crate) watch: usize,
+    pub(crate) message: usize,
+}
+
+impl MemoryPlan {
+    /// Returns the plan of a node whose physical and usable memory are both `bytes`.
+    pub(crate) const fn of(bytes: u64) -> MemoryPlan {
+        MemoryPlan { physical: bytes, physical_max: bytes, ulimit: u64::MAX }
+    }
+
+    pub(crate) fn usable(&self) -> u64 {
+        self.physical.min(self.ulimit)
+    }
+
+    // Shares of the physical memory.
+
+    /// The default of `--max-index-bytes`, for an index that takes `loaded` bytes at startup.
+    pub(crate) fn index_bytes(&self, loaded: u64) -> u64 {
+        let share = |memory: u64| memory / 10 * 6;
+        if loaded < share(self.physical) {
+            return share(self.physical);
+        }
+        // Releases up to 0.2.0 ignored `memory.high`. An upgrade must not stop the writes of a node that fits below it.
+        share(self.physical_max).min(self.physical)
+    }
+
+    /// The default of `--command-memory`.
+    pub(crate) fn command_bytes(&self) -> u64 {
+        (self.physical / 8).max(COMMAND_MEMORY as u64)
+    }
+
+    /// The total for the requests, replies and sessions of all clients.
+    pub(crate) fn client_bytes(&self) -> usize {
+        (self.physical / 4).min(CLIENT_BYTES_MAX) as usize
+    }
+
+    /// Divides the `total` for clients. Watches and messages come on top of the total, and the usable memory also
+    /// bounds the requests in flight.
+    pub(crate) fn client_shares(&self, total: usize) -> ClientShares {
+        let eighth = total / 8;
+        ClientShares {
+            input: 2 * eighth,
+            in_flight: eighth.min((self.usable() / 32) as usize),
+            output: 3 * eighth,
+            session: 2 * eighth,
+            watch: eighth,
+            message: MESSAGE_BYTES_MIN.clamp(eighth, 2 * eighth),
+        }
+    }
+
+    /// The most client connections. Their worst case only has to stay clear of the OOM killer.
+    pub(crate) fn connections(&self) -> usize {
+        usize::try_from(self.physical_max / 3 / CONNECTION_BYTES).unwrap_or(usize::MAX).max(1)
+    }
+
+    // Shares of the usable memory.
+
+    /// The last part of the memory, which new keys must leave free.
+    pub(crate) fn margin(&self) -> u64 {
+        (self.usable() / 8 + MARGIN_BASE).min(self.usable() / 4).min(MARGIN_MAX)
+    }
+
+    /// The bytes that each budget of clients keeps in any shortage, so that small requests go on.
+    pub(crate) fn floor(&self) -> usize {
+        (self.margin() / 16) as usize
+    }
+
+    /// Whether queues have their full size.
+    pub(crate) fn is_ample(&self) -> bool {
+        self.usable() >= AMPLE_BYTES
+    }
+
+    /// The size of a queue that may hold `bytes` on a node with ample memory.
+    pub(crate) fn scaled(&self, bytes: u64) -> u64 {
+        bytes * self.usable().min(AMPLE_BYTES) / AMPLE_BYTES
+    }
+
+    /// Bounds one log entry. Hints, backups and catch-up read whole entries, also when the index has filled the rest of
+    /// the memory.
+    pub(crate) fn entry_bytes_max(&self) -> u64 {
+        self.usable() / 8
+    }
+
+    /// Bounds the unacknowledged entries for one follower.
+    pub(crate) fn window_bytes_max(&self) -> u64 {
+        self.usable() / 64
+    }
+
+    /// Bounds the cache of scripts, and the cache of cursors.
+    pub(crate) fn cache_bytes_max(&self) -> u64 {
+        self.usable() / 64
+    }
+
+    /// Bounds the default of `--history-bytes`.
+    pub(crate) fn history_bytes_max(&self, serves_etcd: bool) -> u64 {
+        if serves_etcd { self.usable() / 8 } else { self.usable() / 16 }
+    }
+
+    /// Bounds the memory that the index leaves for the history. This is the history's largest default share.
+    pub(crate) fn history_reserve_max(&self) -> u64 {
+        self.history_bytes_max(true)
+    }
+
+    /// Bounds the default of `--history-disk-bytes`, because each deletion without a hint stays in memory.
+    pub(crate) fn history_disk_bytes_max(&self) -> u64 {
+        self.usable().saturating_mul(2)
+    }
+
+    /// Bounds the hint of one file.
+    pub(crate) fn hint_bytes_max(&self) -> u64 {
+        self.usable() / 64
+    }
+
+    /// Bounds the hints that startup buffers before it loads their keys.
+    pub(crate) fn hint_buffer_bytes_max(&self) -> u64 {
+        self.usable() / 16
+    }
+
+    /// An index of this size is beyond its default limit, so startup applies the tombstones early.
+    pub(crate) fn crowded_index_bytes(&self) -> u64 {
+        self.usable() / 16 * 10
+    }
+
+    /// The number of entries that the log retains for followers, however small the entries are.
+    pub(crate) fn retained_entries_max(&self) -> u64 {
+        self.usable() / 32 / RETAINED_ENTRY_BYTES
+    }
+
+    /// The size of the page cache that read-ahead assumes.
+    pub(crate) fn page_cache_bytes(&self) -> u64 {
+        self.usable() / 2
+    }
+
+    /// The most arenas of glibc's allocator. Each arena reserves address space in steps of 64 MiB.
+    #[cfg(any(test, target_env = "gnu"))]
+    pub(crate) fn arenas_max(&self) -> u64 {
+        (self.usable() / (32 << 20)).min(self.ulimit / (512 << 20)).max(1)
+    }
+}
+
+#[cfg(test)]
+mod tests;
