@@ -23,6 +23,8 @@
 
 use crate::runtime::memory_plan::{MARGIN_MAX, MemoryPlan};
 use crate::runtime::system::{self, soft_limit};
+#[cfg(test)]
+use fixture::simulated_unused_bytes;
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::process::Resource;
@@ -79,6 +81,18 @@ pub(crate) enum Claim {
     Client,
     /// Short-lived copies of large values. They leave a quarter of the margin, for the kernel and the page cache.
     Buffer,
+}
+
+impl Claim {
+    /// Returns the part of the margin that this kind of work leaves free.
+    fn kept_bytes(self) -> i64 {
+        let margin = margin() as i64;
+        match self {
+            Claim::Index => margin,
+            Claim::Client => margin / 2,
+            Claim::Buffer => margin / 4,
+        }
+    }
 }
 
 /// The three sizes of a process that can be limited, in bytes.
@@ -206,8 +220,17 @@ fn validity_ms(unused_bytes: i64) -> i64 {
     ((unused_bytes - MARGIN_MAX as i64) / GROWTH_PER_MS_MAX).clamp(0, VALIDITY_MS_MAX)
 }
 
+/// Only a unit test can replace the measurement.
+#[cfg(not(test))]
+fn simulated_unused_bytes() -> Option<i64> {
+    None
+}
+
 /// Returns the bytes that `claim` may take, or a negative number if the process is beyond that. Never waits.
 pub(crate) fn balance(claim: Claim) -> i64 {
+    if let Some(unused_bytes) = simulated_unused_bytes() {
+        return unused_bytes - claim.kept_bytes();
+    }
     if !IS_ENFORCED.load(Relaxed) {
         return UNLIMITED;
     }
@@ -216,12 +239,7 @@ pub(crate) fn balance(claim: Claim) -> i64 {
     {
         measure(status.as_ref());
     }
-    let kept = match claim {
-        Claim::Index => margin(),
-        Claim::Client => margin() / 2,
-        Claim::Buffer => margin() / 4,
-    };
-    UNUSED_BYTES.load(Relaxed) - kept as i64
+    UNUSED_BYTES.load(Relaxed) - claim.kept_bytes()
 }
 
 /// Like [`balance`], but not negative.
@@ -293,7 +311,8 @@ pub(crate) fn reserve(buffer: &mut Vec<u8>, additional: usize) -> io::Result<()>
         measure(STATUS.lock().as_ref());
         if free(Claim::Buffer) >= additional || Instant::now() >= deadline {
             // A cgroup would grant the allocation, and then kill the process.
-            if UNUSED_BYTES.load(Relaxed) < (additional + 2 * floor()) as i64 {
+            let unused_bytes = simulated_unused_bytes().unwrap_or_else(|| UNUSED_BYTES.load(Relaxed));
+            if unused_bytes < (additional + 2 * floor()) as i64 {
                 return Err(Errno::NOMEM.into());
             }
             buffer.try_reserve_exact(additional).map_err(|_| Errno::NOMEM)?;
@@ -316,5 +335,7 @@ pub(crate) fn reserve_or_wait(buffer: &mut Vec<u8>, additional: usize) {
     buffer.reserve(additional);
 }
 
+#[cfg(test)]
+pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;

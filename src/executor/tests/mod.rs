@@ -15,6 +15,8 @@ use crate::replica::event::{Request, Slot};
 use crate::replica::listed::void_if_stale;
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
+use crate::runtime::memory::fixture::FreeMemory;
+use crate::runtime::memory::{COMMAND_BYTES_MIN, Claim};
 use crate::service::limits::{OPERATIONS_MAX, READ_KEYS_MAX};
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
@@ -424,4 +426,27 @@ fn an_overtaken_run_is_undone_and_repeated_after_the_other_clients() {
     leader.add(|_| Ok(0));
     assert_eq!(leader.results(), [Some(0), Some(3)]);
     assert!(leader.values.store.lookup(b"undone").is_none());
+}
+
+#[test]
+fn without_free_memory_a_large_transaction_ends_without_effect_and_a_small_one_commits() {
+    let holding = |key: &'static [u8], bytes| {
+        move |txn: &mut Txn<'_>| {
+            txn.put(key, Vec::new(), 0)?;
+            txn.meter()?.hold(bytes).map(|()| 1)
+        }
+    };
+    let mut leader = Leader::new(2);
+    let shortage = FreeMemory::set(Claim::Client, 0);
+    leader.add(holding(b"large", 2 * COMMAND_BYTES_MIN));
+    leader.run();
+    leader.commit();
+    let (_, outcome) = leader.finished.pop().expect("the transaction has ended");
+    assert!(matches!(outcome, JobOutcome::Error(fault) if fault.text.contains("than the node has free")));
+    assert!(leader.values.store.lookup(b"large").is_none());
+    leader.add(holding(b"small", COMMAND_BYTES_MIN / 2));
+    assert_eq!(leader.results(), [Some(1)]);
+    drop(shortage);
+    leader.add(holding(b"large", 2 * COMMAND_BYTES_MIN));
+    assert_eq!(leader.results(), [Some(1)]);
 }

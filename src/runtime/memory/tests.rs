@@ -1,3 +1,4 @@
+use super::fixture::FreeMemory;
 use super::*;
 
 #[test]
@@ -16,4 +17,37 @@ fn each_limit_is_compared_with_its_own_size() {
 #[test]
 fn only_a_node_with_much_unused_memory_measures_seldom() {
     assert_eq!([-1, 256 << 20, 512 << 20, 2 << 30, UNLIMITED].map(validity_ms), [0, 0, 0, 24, 100]);
+}
+
+#[test]
+fn a_simulated_shortage_ends_with_its_guard_and_spares_other_threads() {
+    let shortage = FreeMemory::set(Claim::Client, 0);
+    assert!(is_short());
+    assert!(!std::thread::spawn(is_short).join().expect("the thread does not panic"));
+    drop(shortage);
+    assert!(!is_short());
+}
+
+#[test]
+fn a_shortage_stops_keys_then_clients_then_buffers() {
+    // the claim without free memory, whether each claim is served, the reply buffer, whether the process is overdrawn
+    let cases = [
+        (Claim::Index, [false, true, true], SMALL_BYTES, false),
+        (Claim::Client, [false, false, true], SHORT_REPLY_BUFFER_BYTES, false),
+        (Claim::Buffer, [false, false, false], SHORT_REPLY_BUFFER_BYTES, true),
+    ];
+    for (exhausted, served, buffer, overdrawn) in cases {
+        let _shortage = FreeMemory::set(exhausted, 0);
+        assert_eq!([Claim::Index, Claim::Client, Claim::Buffer].map(|claim| free(claim) > 0), served);
+        assert_eq!((reply_buffer(SMALL_BYTES), is_overdrawn()), (buffer, overdrawn), "{exhausted:?}");
+    }
+}
+
+#[test]
+fn only_a_large_buffer_is_refused_at_the_limit() {
+    let _shortage = FreeMemory::set(Claim::Buffer, -Claim::Buffer.kept_bytes());
+    let mut buffer = Vec::new();
+    assert!(reserve(&mut buffer, SMALL_BYTES).is_ok());
+    let error = reserve(&mut buffer, SMALL_BYTES + 1).expect_err("no memory is free");
+    assert_eq!((error.kind(), buffer.capacity()), (io::ErrorKind::OutOfMemory, 0));
 }
