@@ -97,6 +97,18 @@ fn a_cut_over_that_overruns_or_is_killed_leaves_the_source_in_charge() {
 }
 
 #[test]
+fn an_error_names_the_role_and_the_flags_of_its_server() {
+    let (_other, url, _) = other_server("PING");
+    let cluster = Cluster::single(&[]);
+    for (flag, role) in [("--from", "the source"), ("--to", "the target")] {
+        let remedy = format!("{role}'s user needs a password, in {flag}-password-file");
+        expect_move(&cluster, &format!("verify {flag} {url} {flag}-user ann"), 2, &remedy);
+        expect_move(&cluster, &format!("verify {flag} {url} {flag}-password-file a--from"), 2, "a--from: ");
+        expect_move(&cluster, &format!("verify {flag} {url}/99 --into-db 0"), 1, &format!("{role} refused SELECT"));
+    }
+}
+
+#[test]
 fn a_resumed_move_keeps_a_fence_that_it_has_not_raised() {
     let (_other, url, mut redis) = other_server("SET a 1");
     let cluster = Cluster::single(&[]);

@@ -12,6 +12,7 @@ use super::etcd::grpc::Channel;
 use super::format::{self, Line};
 use super::redis::info::Info;
 use super::resp::RespConnection;
+use super::role::Role;
 use super::socket::Socket;
 use super::source::Source;
 use crate::cli::words;
@@ -79,7 +80,7 @@ fn typed_text(bytes: &[u8]) -> bool {
     std::hint::black_box((input::secret_forms(bytes), input::secret_warning(bytes), input::duration_warning(&text)));
     let accepted = [
         input::address(&text).is_ok(),
-        Source::new(&text, &LoginArguments::default(), None, Duration::ZERO).is_ok(),
+        Source::new(Role::Source, &text, &LoginArguments::default(), None, Duration::ZERO).is_ok(),
         words::split(&text).is_ok_and(|(words, _)| words.len() > 1),
     ];
     accepted.contains(&true)

@@ -3,6 +3,7 @@
 use super::arguments::ImportArguments;
 use super::loader::{Counts, Loader};
 use super::progress::{self, keys};
+use super::role::Role;
 use super::source::{Product, Source};
 use super::stop::Stop;
 use super::target::Target;
@@ -134,7 +135,7 @@ fn load(
 
 fn open(options: &ConnectionOptions, arguments: &ImportArguments, summary: &mut ImportSummary) -> Result<Input, Stop> {
     if let Some(url) = &arguments.from {
-        return Source::new(url, &arguments.login(), arguments.into_db, options.timeout)
+        return Source::new(Role::Source, url, &arguments.login(), arguments.into_db, options.timeout)
             .map(Input::Server)
             .map_err(Stop::usage);
     }

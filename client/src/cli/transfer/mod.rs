@@ -3,7 +3,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `arguments`, `source` | the flags; the URL, login and TLS files of a source |
+//! | `arguments`, `source`, `role` | the flags; the URL, login and TLS files of a server; whether it is source or target |
 //! | `export`, `import` | run the commands |
 //! | `record`, `parts` | what an import stores: a key, or a part of one; cuts a collection into these |
 //! | `file`, `format`, `json` | read a file: the order of its lines; the fields of one; its syntax |
@@ -33,6 +33,7 @@ mod progress;
 mod record;
 mod redis;
 mod resp;
+mod role;
 mod sink;
 mod socket;
 mod source;

@@ -3,6 +3,7 @@
 
 use super::arguments::LoginArguments;
 use super::record::Bytes;
+use super::role::Role;
 use super::socket::{self, ConnectError, Socket, cause, describe};
 use super::stop::Stop;
 use crate::cli::output::warn;
@@ -25,8 +26,6 @@ const SYSTEM_CAS: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
-const SCHEMES: &str = "--from takes redis://HOST:PORT or etcd://HOST:PORT, and with TLS rediss:// or etcds://";
-const CLIENT_CERTIFICATE_REMEDY: &str = "it may need a client certificate, or another one: --from-cert and --from-key";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Product {
@@ -36,6 +35,9 @@ pub(super) enum Product {
 
 #[derive(Clone)]
 pub(super) struct Source {
+    pub(super) role: Role,
+    /// Whether the server is a node of the cluster in `--endpoints`, and no URL has named it.
+    pub(super) is_cluster: bool,
     pub(super) product: Product,
     /// `host:port`.
     pub(super) address: String,
@@ -50,12 +52,16 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(
+        role: Role,
         url: &str,
         arguments: &LoginArguments,
         into_db: Option<u8>,
         timeout: Duration,
     ) -> Result<Source, String> {
-        let (scheme, rest) = url.trim().split_once("://").ok_or(SCHEMES)?;
+        let flag = role.flag();
+        let schemes =
+            || format!("{flag} takes redis://HOST:PORT or etcd://HOST:PORT, and with TLS rediss:// or etcds://");
+        let (scheme, rest) = url.trim().split_once("://").ok_or_else(schemes)?;
         let (product, has_tls) = match &*scheme.to_ascii_lowercase() {
             "redis" | "valkey" => (Product::Redis, false),
             "rediss" | "valkeys" => (Product::Redis, true),
@@ -64,20 +70,20 @@ impl Source {
             "http" | "https" => {
                 return Err("for etcd, write etcd:// in place of http://, and etcds:// in place of https://".to_owned());
             }
-            _ => return Err(SCHEMES.to_owned()),
+            _ => return Err(schemes()),
         };
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         if rest.contains([',', '?', '#']) {
-            return Err(
-                "the URL of --from takes one server, and no options; any member of an etcd cluster will do".to_owned()
-            );
+            return Err(format!(
+                "the URL of {flag} takes one server, and no options; any member of an etcd cluster will do"
+            ));
         }
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         let default_port = if product == Product::Redis { 6379 } else { 2379 };
         let address =
             if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:{default_port}") };
         check_endpoint(&address)
-            .map_err(|_| "the URL of --from has no valid HOST:PORT; an IPv6 address needs brackets")?;
+            .map_err(|_| format!("the URL of {flag} has no valid HOST:PORT; an IPv6 address needs brackets"))?;
         let database = match (product, path.trim_end_matches('/')) {
             (_, "") => None,
             (Product::Redis, number) => {
@@ -86,7 +92,7 @@ impl Source {
             (Product::Etcd, _) => return Err("an etcd URL has no path; --prefix selects keys".to_owned()),
         };
         if product == Product::Redis && database.is_none() && into_db.is_some() {
-            return Err("--into-db needs the source's database in the URL, as in redis://HOST:PORT/0".to_owned());
+            return Err(format!("--into-db needs {role}'s database in the URL, as in redis://HOST:PORT/0"));
         }
         let separate = passwords(arguments.from_password_file.as_deref())?;
         let (user, passwords) = match login.split_once(':') {
@@ -104,18 +110,16 @@ impl Source {
             None => Some(unescape(user)),
         };
         if user.is_some() && passwords.is_empty() {
-            return Err(
-                "the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned()
-            );
+            return Err(format!("{role}'s user needs a password, in {flag}-password-file or in APEXKV_FROM_PASSWORD"));
         }
         if product == Product::Etcd && user.is_none() && !passwords.is_empty() {
-            return Err("a password for etcd needs --from-user".to_owned());
+            return Err(format!("a password for etcd needs {flag}-user"));
         }
         if !has_tls && (arguments.from_cacert.is_some() || arguments.from_cert.is_some()) {
             return Err("certificates need TLS: write rediss:// or etcds://".to_owned());
         }
-        let tls = if has_tls { Some(Arc::new(tls_config(arguments, product)?)) } else { None };
-        Ok(Source { product, address, user, passwords, database, tls, timeout })
+        let tls = if has_tls { Some(Arc::new(tls_config(arguments, product, role)?)) } else { None };
+        Ok(Source { role, is_cluster: false, product, address, user, passwords, database, tls, timeout })
     }
 
     /// Waits up to `--timeout` for a server that is starting.
@@ -131,32 +135,43 @@ impl Source {
         }
     }
 
-    /// Returns the error for a source that has never answered, with the likely remedy.
+    /// Returns the error for a server that has never answered, with the likely remedy.
     pub(super) fn unreachable(&self, error: &io::Error) -> Stop {
         let remedy = match cause(error) {
-            Some(ConnectError::Lookup(_)) => "check its host and port",
-            Some(ConnectError::Handshake(error)) => handshake_remedy(error),
-            None if error.kind() == io::ErrorKind::ConnectionRefused => "check its host and port",
-            None if self.tls.is_none() => "if it needs TLS, write rediss:// or etcds://",
-            None => CLIENT_CERTIFICATE_REMEDY,
+            Some(ConnectError::Lookup(_)) => "check its host and port".to_owned(),
+            Some(ConnectError::Handshake(error)) => self.handshake_remedy(error),
+            None if error.kind() == io::ErrorKind::ConnectionRefused => "check its host and port".to_owned(),
+            None if self.tls.is_none() => "if it needs TLS, write rediss:// or etcds://".to_owned(),
+            None => self.client_certificate_remedy(),
         };
-        Stop::unavailable(format!("cannot connect to the source {}: {}; {remedy}", self.address, describe(error)))
+        Stop::unavailable(format!("cannot connect to {} {}: {}; {remedy}", self.role, self.address, describe(error)))
     }
 
     pub(super) fn lost(&self, error: &io::Error) -> Stop {
-        Stop::unavailable(format!("lost the connection to the source {}: {}", self.address, describe(error)))
+        Stop::unavailable(format!("lost the connection to {} {}: {}", self.role, self.address, describe(error)))
     }
-}
 
-fn handshake_remedy(error: &io::Error) -> &'static str {
-    match cause(error) {
-        Some(rustls::Error::InvalidCertificate(defect)) => match defect {
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => "give its CA with --from-cacert",
-            CertificateError::NotValidForNameContext { .. } => "use one of the names in its certificate",
-            _ => "it needs a valid X.509 v3 certificate that is not itself a CA",
-        },
-        Some(rustls::Error::AlertReceived(_)) => CLIENT_CERTIFICATE_REMEDY,
-        _ => "if it has no TLS, write redis:// or etcd://",
+    fn handshake_remedy(&self, error: &io::Error) -> String {
+        match cause(error) {
+            Some(rustls::Error::InvalidCertificate(defect)) => match defect {
+                CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                    format!("give its CA with {}-cacert", self.role.flag())
+                }
+                CertificateError::NotValidForNameContext { .. } => "use one of the names in its certificate".to_owned(),
+                _ => "it needs a valid X.509 v3 certificate that is not itself a CA".to_owned(),
+            },
+            Some(rustls::Error::AlertReceived(_)) => self.client_certificate_remedy(),
+            _ => "if it has no TLS, write redis:// or etcd://".to_owned(),
+        }
+    }
+
+    fn client_certificate_remedy(&self) -> String {
+        let cause = "it may need a client certificate, or another one";
+        if self.is_cluster {
+            return format!("{cause}: name an admin's folder in --tls-dir");
+        }
+        let flag = self.role.flag();
+        format!("{cause}: {flag}-cert and {flag}-key")
     }
 }
 
@@ -213,12 +228,13 @@ fn system_cas() -> Option<PathBuf> {
 }
 
 /// Unlike a node, a source may have only TLS 1.2.
-fn tls_config(arguments: &LoginArguments, product: Product) -> Result<ClientConfig, String> {
+fn tls_config(arguments: &LoginArguments, product: Product, role: Role) -> Result<ClientConfig, String> {
+    let flag = role.flag();
     let cas = arguments
         .from_cacert
         .clone()
         .or_else(system_cas)
-        .ok_or("this system has no CAs; give the source's with --from-cacert")?;
+        .ok_or_else(|| format!("this system has no CAs; give {role}'s with {flag}-cacert"))?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(&cas)?);
     let builder = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions();
@@ -229,7 +245,7 @@ fn tls_config(arguments: &LoginArguments, product: Product) -> Result<ClientConf
             let chain = certificates(path)?;
             let key_path = arguments.from_key.as_ref().unwrap_or(path);
             let key = PrivateKeyDer::from_pem_slice(read_text(key_path)?.as_bytes()).map_err(|_| {
-                format!("{}: holds no unencrypted private key in PEM format; see --from-key", key_path.display())
+                format!("{}: holds no unencrypted private key in PEM format; see {flag}-key", key_path.display())
             })?;
             let unusable = |error| {
                 format!(

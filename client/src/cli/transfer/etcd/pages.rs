@@ -2,6 +2,7 @@
 
 use super::messages::{RangeRequest, RangeResponse};
 use super::session::{Answer, Session};
+use crate::cli::transfer::role::Role;
 use crate::cli::transfer::stop::Stop;
 
 pub(in crate::cli::transfer) const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -41,24 +42,25 @@ impl Pages {
         session: &mut Session,
         expected: Option<&str>,
     ) -> Result<Option<RangeResponse>, Stop> {
+        let role = session.role();
         loop {
             let limit = self.request.limit;
             let bytes_max = if limit == 1 { KEY_BYTES_MAX } else { PAGE_BYTES_MAX };
             match session.call(RANGE, &self.request, bytes_max, expected)? {
                 Answer::Reply(page) => {
-                    self.advance(&page)?;
+                    self.advance(role, &page)?;
                     return Ok(Some(page));
                 }
                 Answer::Refused => return Ok(None),
                 Answer::TooLarge if limit == 1 => {
-                    return Err(Stop::failed("the source has a value that is larger than any cluster takes"));
+                    return Err(Stop::failed(format!("{role} has a value that is larger than any cluster takes")));
                 }
                 Answer::TooLarge => self.request.limit = (limit / 8).max(1),
             }
         }
     }
 
-    fn advance(&mut self, page: &RangeResponse) -> Result<(), Stop> {
+    fn advance(&mut self, role: Role, page: &RangeResponse) -> Result<(), Stop> {
         let request = &mut self.request;
         if request.revision == 0 {
             request.revision = page.header.as_ref().map_or(0, |header| header.revision);
@@ -68,7 +70,9 @@ impl Pages {
         request.limit = ((PAGE_BYTES / average.max(1)) as i64).clamp(1, LIMIT_MAX.min(4 * request.limit));
         let next = page.kvs.last().map(|last| [&last.key, OPEN].concat()).unwrap_or_default();
         if page.more && next <= request.key {
-            return Err(Stop::failed("the source announces more keys, but does not send them in pages as etcd does"));
+            return Err(Stop::failed(format!(
+                "{role} announces more keys, but does not send them in pages as etcd does"
+            )));
         }
         request.key = next;
         self.has_more = page.more;

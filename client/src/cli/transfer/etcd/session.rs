@@ -3,6 +3,7 @@
 
 use super::grpc::{CallError, Channel};
 use super::messages::{AuthenticateRequest, AuthenticateResponse};
+use crate::cli::transfer::role::Role;
 use crate::cli::transfer::socket::invalid;
 use crate::cli::transfer::source::Source;
 use crate::cli::transfer::stop::Stop;
@@ -75,6 +76,10 @@ impl Session {
             has_answered: false,
             source,
         }
+    }
+
+    pub(super) fn role(&self) -> Role {
+        self.source.role
     }
 
     /// Makes the session look for the server again after each failure, for up to `patience`.
@@ -163,7 +168,7 @@ impl Session {
                 Err(CallError::Io(error)) if !self.has_answered => return Err(self.source.unreachable(&error)),
                 Err(CallError::Io(error)) => self.source.lost(&error),
                 Err(CallError::Status(code, message)) => {
-                    let text = format!("the source refused: {message}");
+                    let text = format!("{} refused: {message}", self.role());
                     // etcd gives the same code to different errors, so only their texts tell them apart.
                     let has = |part| message.contains(part);
                     if self.token.is_some() && (has("invalid auth token") || has("revision of auth store is old")) {
@@ -179,7 +184,8 @@ impl Session {
                             "{text}; pause what compacts it, such as the Kubernetes API servers"
                         )));
                     } else if has("user name is empty") {
-                        return Err(Stop::denied(format!("{text}; log in with --from-user, or with --from-cert")));
+                        let flag = self.role().flag();
+                        return Err(Stop::denied(format!("{text}; log in with {flag}-user, or with {flag}-cert")));
                     } else if has("authentication failed") {
                         if self.source.passwords.len() <= 1 {
                             return Err(Stop::denied(text));

@@ -41,6 +41,7 @@ mod side;
 pub(crate) use arguments::MoveCommand;
 
 use super::arguments::{ImportArguments, LoginArguments};
+use super::role::Role;
 use super::source::{Product, Source};
 use super::stop::Stop;
 use crate::cli::cluster::ConnectionOptions;
@@ -97,20 +98,18 @@ fn directed_route(options: &ConnectionOptions, direction: &Direction, scope: &Sc
 }
 
 fn route(options: &ConnectionOptions, url: &str, is_way_back: bool, arguments: &ScopeArguments) -> Result<Route, Stop> {
-    let reword = |text: String| if is_way_back { side::about_target(&text) } else { text };
-    let other =
-        Source::new(url, &arguments.login, arguments.into_db, options.timeout).map_err(reword).map_err(Stop::usage)?;
+    let role = if is_way_back { Role::Target } else { Role::Source };
+    let other = Source::new(role, url, &arguments.login, arguments.into_db, options.timeout).map_err(Stop::usage)?;
     let product = other.product;
     if product == Product::Etcd && arguments.into_db.is_some_and(|database| database > 0) {
         return Err(Stop::usage("the etcd API sees only database 0: leave out --into-db, or use `import`"));
     }
     let scope = Scope::new(arguments.prefix.as_bytes(), &other, arguments.into_db)?;
-    let cluster = Side::cluster(options)?;
     let other = Side::other(other);
     Ok(if is_way_back {
-        Route { product, source: cluster, target: other.into_target(), scope: scope.reversed() }
+        Route { product, source: Side::cluster(Role::Source, options)?, target: other, scope: scope.reversed() }
     } else {
-        Route { product, source: other, target: cluster.into_target(), scope }
+        Route { product, source: other, target: Side::cluster(Role::Target, options)?, scope }
     })
 }
 
@@ -158,8 +157,8 @@ fn unfence(
     login: &LoginArguments,
 ) -> Result<Exit, CliError> {
     let side = match url {
-        Some(url) => Side::other(Source::new(url, login, None, options.timeout).map_err(Stop::usage)?),
-        None => Side::cluster(options)?,
+        Some(url) => Side::other(Source::new(Role::Source, url, login, None, options.timeout).map_err(Stop::usage)?),
+        None => Side::cluster(Role::Source, options)?,
     };
     let was_fenced = open_fence(&side, b"")?.lift()?;
     if output.is_json() {
@@ -176,7 +175,7 @@ fn unfence(
 pub(super) fn has_keys_in_scope(options: &ConnectionOptions, source: &Source, arguments: &ImportArguments) -> bool {
     let look = || {
         let scope = Scope::new(arguments.prefix.as_bytes(), source, arguments.into_db)?;
-        redis::Link::open(&Side::cluster(options)?.into_target())?.has_keys(&scope)
+        redis::Link::open(&Side::cluster(Role::Target, options)?)?.has_keys(&scope)
     };
     look().unwrap_or(false)
 }

@@ -2,6 +2,7 @@
 
 use super::scope::Scope;
 use crate::cli::cluster::ConnectionOptions;
+use crate::cli::transfer::role::Role;
 use crate::cli::transfer::source::{Product, Source};
 use crate::cli::transfer::stop::Stop;
 use crate::cli::transfer::target::{leader_status, tls_config};
@@ -36,12 +37,7 @@ enum Place {
 #[derive(Clone)]
 pub(super) struct Side {
     place: Place,
-    pub(super) is_target: bool,
-}
-
-/// Rewords a message of the code that `import` shares, which calls every server the source.
-pub(super) fn about_target(message: &str) -> String {
-    message.replace("the source", "the target").replace("--from", "--to")
+    pub(super) role: Role,
 }
 
 /// Returns the client address of the leader, and the id of its cluster.
@@ -51,17 +47,13 @@ fn find_cluster(options: &ConnectionOptions) -> Result<(String, String), Stop> {
 }
 
 impl Side {
-    pub(super) fn cluster(options: &ConnectionOptions) -> Result<Side, Stop> {
+    pub(super) fn cluster(role: Role, options: &ConnectionOptions) -> Result<Side, Stop> {
         let (_, id) = find_cluster(options)?;
-        Ok(Side { place: Place::Cluster { options: options.clone(), id }, is_target: false })
+        Ok(Side { place: Place::Cluster { options: options.clone(), id }, role })
     }
 
     pub(super) fn other(server: Source) -> Side {
-        Side { place: Place::Other(server), is_target: false }
-    }
-
-    pub(super) fn into_target(self) -> Side {
-        Side { is_target: true, ..self }
+        Side { role: server.role, place: Place::Other(server) }
     }
 
     pub(super) fn cluster_id(&self) -> Option<&str> {
@@ -97,6 +89,8 @@ impl Side {
         }
         let login = options.user.as_ref().zip(options.secret_file.as_ref());
         Ok(Source {
+            role: self.role,
+            is_cluster: true,
             product: Product::Redis,
             address,
             user: login.map(|(user, _)| user.clone().into_bytes()),
@@ -110,17 +104,6 @@ impl Side {
     /// The error for a side that has another identity than at the start.
     pub(super) fn replaced(&self) -> Stop {
         Stop::failed(format!("{self} has restarted or was replaced during the move, and may have lost data"))
-    }
-
-    /// Makes an error of a connection name this side's role and flags.
-    pub(super) fn reword(&self, mut stop: Stop) -> Stop {
-        if self.is_cluster() {
-            stop.message = stop.message.replace("--from-cert and --from-key", "name an admin's folder in --tls-dir");
-        }
-        if self.is_target {
-            stop.message = about_target(&stop.message);
-        }
-        stop
     }
 
     pub(super) fn unfence_command(&self) -> String {

@@ -2,6 +2,7 @@
 
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::resp::Reply;
+use crate::cli::transfer::role::Role;
 use crate::cli::transfer::stop::Stop;
 
 pub(super) const FIRST_COUNT: usize = 2;
@@ -43,6 +44,7 @@ impl Cursor {
     /// Moves past a page with these keys, fields or members. Returns whether another follows.
     pub(in crate::cli::transfer) fn advance<'a>(
         &mut self,
+        role: Role,
         next: Bytes,
         names: impl Iterator<Item = &'a Bytes>,
     ) -> Result<bool, Stop> {
@@ -57,9 +59,9 @@ impl Cursor {
             self.repeats += 1;
         }
         if self.repeats == REPEATS_MAX {
-            return Err(Stop::failed(
-                "a scan of the source does not end, but repeats itself: name one server, and not a load balancer",
-            ));
+            return Err(Stop::failed(format!(
+                "a scan of {role} does not end, but repeats itself: name one server, and not a load balancer"
+            )));
         }
         self.pages += 1;
         if self.pages.is_power_of_two() {

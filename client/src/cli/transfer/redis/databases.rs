@@ -64,7 +64,7 @@ fn numbers(server: &mut Server<'_>, info: &Info, loader: &Loader<'_>) -> Result<
                 None => !error.starts_with("ERR"),
             };
             if lacks_keys {
-                let stop = refused(b"SELECT", &error);
+                let stop = refused(server.role(), b"SELECT", &error);
                 let message = format!("{}; to copy only one database, name it in the URL", stop.message);
                 return Err(Stop { message, ..stop });
             }

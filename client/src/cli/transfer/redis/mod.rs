@@ -131,7 +131,7 @@ impl Copier<'_, '_> {
             let page =
                 self.server.require(&[b"SCAN", &cursor.text, b"MATCH", pattern, b"COUNT", count_text.as_bytes()])?;
             let (next, keys) = scan_page(page).ok_or_else(|| self.server.malformed(b"SCAN"))?;
-            let has_more = cursor.advance(next, keys.iter())?;
+            let has_more = cursor.advance(self.server.role(), next, keys.iter())?;
             count = next_count(count, keys.iter().map(Vec::len).sum(), self.server.piece_bytes);
             self.copy_keys(keys)?;
             if !has_more {
@@ -201,7 +201,7 @@ impl Copier<'_, '_> {
 
     fn append_field_ttls(&mut self, pieces: Vec<HashPiece<'_>>) -> Result<(), Stop> {
         if let Some(error) = field_ttls::append(self.server, pieces)? {
-            self.sink.skip_field_ttls(refused(b"HPTTL", &error))?;
+            self.sink.skip_field_ttls(refused(self.server.role(), b"HPTTL", &error))?;
         }
         Ok(())
     }

@@ -135,7 +135,7 @@ impl<'a> Pieces<'a> {
                 };
                 let (next, strings) = server.read(&[name, key, &cursor.text, b"COUNT", count.as_bytes()], scan_page)?;
                 let names = strings.iter().step_by(if self.kind == Kind::Set { 1 } else { 2 });
-                let has_more = cursor.advance(next, names)?;
+                let has_more = cursor.advance(server.role(), next, names)?;
                 (elements(self.kind, strings), has_more.then_some(Position::Cursor(cursor)))
             }
             Position::Index(start) => {

@@ -3,6 +3,7 @@
 use super::info::Info;
 use crate::cli::transfer::progress::keys;
 use crate::cli::transfer::resp::{Reply, RespConnection, encode};
+use crate::cli::transfer::role::Role;
 use crate::cli::transfer::source::Source;
 use crate::cli::transfer::stop::Stop;
 use crate::cli::transfer::target::is_transient;
@@ -78,8 +79,10 @@ impl<'a> Server<'a> {
         if server.source.passwords.is_empty()
             && let Some(error) = greeting.error().filter(|error| error.starts_with("NOAUTH"))
         {
+            let role = server.role();
+            let flag = role.flag();
             return Err(Stop::denied(format!(
-                "the source needs a password ({error}): give it in --from-password-file or in APEXKV_FROM_PASSWORD"
+                "{role} needs a password ({error}): give it in {flag}-password-file or in APEXKV_FROM_PASSWORD"
             )));
         }
         server.log_in()?;
@@ -87,6 +90,10 @@ impl<'a> Server<'a> {
         server.piece_bytes = info.piece_bytes();
         server.serves_field_ttls = info.serves_field_ttls();
         Ok((server, info))
+    }
+
+    pub(in crate::cli::transfer) fn role(&self) -> Role {
+        self.source.role
     }
 
     fn log_in(&mut self) -> Result<(), Stop> {
@@ -99,7 +106,7 @@ impl<'a> Server<'a> {
             let Reply::Error(error) = self.call(&login)? else { return Ok(()) };
             let error = without_password(&error, &source.passwords[0]);
             self.last_error = Some(error.to_owned());
-            result = Err(Stop::denied(format!("the source refused the login: {error}")));
+            result = Err(Stop::denied(format!("{} refused the login: {error}", source.role)));
         }
         result
     }
@@ -173,14 +180,14 @@ impl<'a> Server<'a> {
     /// Runs a command without which nothing can be copied.
     pub(in crate::cli::transfer) fn require(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
         match self.call(args)? {
-            Reply::Error(error) => Err(refused(args[0], &error)),
+            Reply::Error(error) => Err(refused(self.role(), args[0], &error)),
             reply => Ok(reply),
         }
     }
 
     pub(in crate::cli::transfer) fn malformed(&self, command: &[u8]) -> Stop {
         let command = String::from_utf8_lossy(command);
-        Stop::failed(format!("the source {} does not reply to {command} as Redis does", self.source.address))
+        Stop::failed(format!("{} {} does not reply to {command} as Redis does", self.role(), self.source.address))
     }
 
     /// Runs a command that reads a key, and converts its reply.
@@ -195,7 +202,7 @@ impl<'a> Server<'a> {
             Reply::Error(error) if error.starts_with("NOPERM") && error.contains("access") => {
                 Err(ReadError::Unreadable(error))
             }
-            Reply::Error(error) => Err(refused(args[0], &error).into()),
+            Reply::Error(error) => Err(refused(self.role(), args[0], &error).into()),
             reply => convert(reply).ok_or_else(|| self.malformed(args[0]).into()),
         }
     }
@@ -234,22 +241,21 @@ impl<'a> Server<'a> {
                 "the source is an ApexKV node: pipe `apexkv-client export` to `apexkv-client import -`",
             ));
         }
-        let reason = match mode.text().or(info.field("redis_mode")).or(info.field("server_mode")) {
+        let kind = match mode.text().or(info.field("redis_mode")).or(info.field("server_mode")) {
             Some("sentinel") => {
-                "the source is a Sentinel, which has no keys: name the master, which `redis-cli sentinel masters` shows"
+                "a Sentinel, which has no keys: name the master, which `redis-cli sentinel masters` shows"
             }
             Some("cluster") if !accepts_shard => {
-                "the source is a node of a Redis Cluster, and has only some of its keys: import from each master, with \
-                 --one-shard"
+                "a node of a Redis Cluster, and has only some of its keys: import from each master, with --one-shard"
             }
             _ => return Ok(()),
         };
-        Err(Stop::usage(reason))
+        Err(Stop::usage(format!("{} is {kind}", self.role())))
     }
 
     pub(in crate::cli::transfer) fn select(&mut self, number: u32) -> Result<(), Stop> {
         match self.try_select(number)? {
-            Some(error) => Err(refused(b"SELECT", &error)),
+            Some(error) => Err(refused(self.role(), b"SELECT", &error)),
             None => Ok(()),
         }
     }
@@ -281,8 +287,8 @@ fn without_password<'e>(error: &'e str, password: &[u8]) -> &'e str {
     }
 }
 
-pub(in crate::cli::transfer) fn refused(command: &[u8], error: &str) -> Stop {
-    let context = format!("the source refused {}", String::from_utf8_lossy(command));
+pub(in crate::cli::transfer) fn refused(role: Role, command: &[u8], error: &str) -> Stop {
+    let context = format!("{role} refused {}", String::from_utf8_lossy(command));
     if is_transient(error) {
         Stop::unavailable(format!("{context}: {error}"))
     } else {

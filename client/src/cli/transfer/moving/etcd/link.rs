@@ -94,8 +94,7 @@ impl Link {
         request: &impl Message,
         expected: Option<&str>,
     ) -> Result<Option<R>, Stop> {
-        let answer =
-            self.session.call(path, request, KEY_BYTES_MAX, expected).map_err(|stop| self.side.reword(stop))?;
+        let answer = self.session.call(path, request, KEY_BYTES_MAX, expected)?;
         self.accept(answer)
     }
 
@@ -110,7 +109,7 @@ impl Link {
         requests: &[impl Message],
         expected: Option<&str>,
     ) -> Result<Vec<R>, Stop> {
-        let answers = self.session.call_all(path, requests, expected).map_err(|stop| self.side.reword(stop))?;
+        let answers = self.session.call_all(path, requests, expected)?;
         answers.into_iter().map(|answer| Ok(self.accept(answer)?.unwrap_or_default())).collect()
     }
 
@@ -157,7 +156,7 @@ impl Link {
         if !pages.has_more {
             return Ok(None);
         }
-        let page = pages.next(&mut self.session, Some(COMPACTED)).map_err(|stop| self.side.reword(stop))?;
+        let page = pages.next(&mut self.session, Some(COMPACTED))?;
         let page = page.ok_or_else(|| self.compacted())?;
         self.check_identity(page.header.as_ref())?;
         Ok(Some(page.kvs))
@@ -202,8 +201,7 @@ impl Link {
         };
         let request = TxnRequest { success: keys.iter().map(operation).collect(), ..TxnRequest::default() };
         let bytes_max = if keys.len() > 1 { PAGE_BYTES_MAX } else { KEY_BYTES_MAX };
-        let answer =
-            self.session.call(TXN, &request, bytes_max, Some(COMPACTED)).map_err(|stop| self.side.reword(stop))?;
+        let answer = self.session.call(TXN, &request, bytes_max, Some(COMPACTED))?;
         if matches!(answer, Answer::TooLarge) && keys.len() > 1 {
             let (first, second) = keys.split_at(keys.len() / 2);
             let mut pairs = self.read(first, revision, keys_only)?;

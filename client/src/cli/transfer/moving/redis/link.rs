@@ -10,6 +10,7 @@ use crate::cli::transfer::redis::info::Info;
 use crate::cli::transfer::redis::server::{Server, refused};
 use crate::cli::transfer::redis::{Copier, prefix_pattern};
 use crate::cli::transfer::resp::{Reply, encode};
+use crate::cli::transfer::role::Role;
 use crate::cli::transfer::sink::Sink;
 use crate::cli::transfer::stop::Stop;
 use crate::cli::transfer::target::is_transient;
@@ -52,7 +53,7 @@ impl Scan {
 fn dial(side: &Side) -> Result<(Server<'static>, Info, String), Stop> {
     let (server, info) = Server::connect(Cow::Owned(side.locate()?))?;
     if let Err(error) = &info.0 {
-        return Err(refused(b"INFO", &format!("{error}; a move needs INFO, while `import` does not")));
+        return Err(refused(server.role(), b"INFO", &format!("{error}; a move needs INFO, while `import` does not")));
     }
     let identity = side.cluster_id().or(info.field("run_id")).unwrap_or(&server.source.address).to_owned();
     Ok((server, info, identity))
@@ -66,17 +67,17 @@ pub(super) fn read_info(server: &mut Server<'_>, section: &str) -> Result<Info, 
 /// Reads a reply. An error that goes away by itself fails, so that the command is repeated.
 fn receive(server: &mut Server<'_>, command: &[u8]) -> Result<Reply, Stop> {
     match server.receive()? {
-        Reply::Error(error) if is_transient(&error) => Err(refused(command, &error)),
+        Reply::Error(error) if is_transient(&error) => Err(refused(server.role(), command, &error)),
         reply => Ok(reply),
     }
 }
 
 impl Link {
     pub(in crate::cli::transfer::moving) fn open(side: &Side) -> Result<Link, Stop> {
-        let (mut server, info, identity) = dial(side).map_err(|stop| side.reword(stop))?;
+        let (mut server, info, identity) = dial(side)?;
         let is_apexkv = info.field("apexkv_version").is_some();
         if !is_apexkv {
-            server.check_mode(&info, false).map_err(|stop| side.reword(Stop::failed(stop.message)))?;
+            server.check_mode(&info, false).map_err(|stop| Stop::failed(stop.message))?;
         }
         let major = info.field("redis_version").and_then(|text| text.split('.').next()?.parse::<u32>().ok());
         Ok(Link {
@@ -94,12 +95,12 @@ impl Link {
     pub(super) fn once<T>(&mut self, work: impl FnOnce(&mut Server<'static>) -> Result<T, Stop>) -> Result<T, Stop> {
         let mut server = match self.server.take() {
             Some(server) => server,
-            None => match dial(&self.side).map_err(|stop| self.side.reword(stop))? {
+            None => match dial(&self.side)? {
                 (server, _, identity) if identity == self.identity => server,
                 _ => return Err(self.side.replaced()),
             },
         };
-        let result = work(&mut server).map_err(|stop| self.side.reword(stop))?;
+        let result = work(&mut server)?;
         self.server = Some(server);
         Ok(result)
     }
@@ -171,7 +172,7 @@ impl Link {
     ) -> Result<Vec<Reply>, Stop> {
         let replies = self.call_each(database, &[command], keys)?;
         match replies.iter().find_map(Reply::error) {
-            Some(error) => Err(self.side.reword(refused(command, error))),
+            Some(error) => Err(refused(self.side.role, command, error)),
             None => Ok(replies),
         }
     }
@@ -221,12 +222,12 @@ impl Link {
         let unlisted = format!("{} does not list its databases in INFO: name one in the URL", self.side);
         let mut numbers = self.info("keyspace")?.databases().ok_or(Stop::failed(unlisted))?;
         // A Redis may have databases that the cluster cannot have. A move back leaves them alone.
-        numbers.retain(|number| *number > 0 && (!self.side.is_target || *number < DATABASES.into()));
+        numbers.retain(|number| *number > 0 && (self.side.role == Role::Source || *number < DATABASES.into()));
         Ok([0].into_iter().chain(numbers).map(|number| Database { source: number, target: number }).collect())
     }
 
     fn own_number(&self, database: Database) -> u32 {
-        if self.side.is_target { database.target } else { database.source }
+        if self.side.role == Role::Target { database.target } else { database.source }
     }
 
     /// Returns the next names, without markers, or `None` at the end. A page may be empty.
@@ -245,7 +246,7 @@ impl Link {
             server.select(scan.database)?;
             let page = server.require(&[b"SCAN", &cursor.text, b"MATCH", &scan.pattern, b"COUNT", count.as_bytes()])?;
             let (next, names) = scan_page(page).ok_or_else(|| server.malformed(b"SCAN"))?;
-            if cursor.advance(next, names.iter())? {
+            if cursor.advance(server.role(), next, names.iter())? {
                 scan.cursor = Some(std::mem::replace(&mut cursor, Cursor::new()));
             }
             scan.count = next_count(scan.count, names.iter().map(Vec::len).sum(), server.piece_bytes);

@@ -264,16 +264,16 @@ impl Transaction<'_> {
             if let Reply::Error(error) = server.receive()? {
                 let subject =
                     if key.is_empty() { "a write".to_owned() } else { format!("the {}", quote(self.database, key)) };
-                return Err(refused(subject.as_bytes(), &error));
+                return Err(refused(server.role(), subject.as_bytes(), &error));
             }
         }
         let results = match server.receive()? {
             Reply::Array(results) => results,
-            Reply::Error(error) => return Err(refused(b"a batch of writes", &error)),
+            Reply::Error(error) => return Err(refused(server.role(), b"a batch of writes", &error)),
             _ => return Ok(None),
         };
         match results.iter().rev().take(closing.len()).find_map(Reply::error) {
-            Some(error) => Err(refused(b"the marker of the move", error)),
+            Some(error) => Err(refused(server.role(), b"the marker of the move", error)),
             None => Ok(Some(results)),
         }
     }
