@@ -16,7 +16,8 @@ from pathlib import Path
 
 from measuring import Object
 from processes import Failure, Process, die_with_parent, output, run_main, scratch_in
-from stores import ApexKV, call
+from resp import call
+from stores import ApexKV
 
 # A prime: the keys arrive in no order, as real ones do.
 STRIDE = 2_654_435_761
@@ -149,7 +150,7 @@ def measure(cluster: ApexKV, keys: int, size: int) -> None:
     output([*cluster.client, "transfer", lost.command[lost.command.index("--id") + 1]])
     port = cluster.ports[cluster.leader()]
     sample = range(0, keys, max(1, keys // 1000))
-    if int(call(port, [["DBSIZE"]])) != keys + 1 or any(call(port, [["GET", key(n)]]).rstrip() != value(n, size) for n in sample):
+    if int(call(port, [["DBSIZE"]])) != keys + 1 or any(call(port, [["GET", key(n)]]) != value(n, size) for n in sample):
         raise Failure("keys are missing, or have other values")
 
 

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from processes import HOST, Command, Failure, output
+from resp import call
 from rounds import Sample
-from stores import ApexKV, Store, call
+from stores import ApexKV, Store
 
 KEYS, VALUE_BYTES = 100_000, 256
 FILL_BATCH = 1_000

@@ -17,8 +17,9 @@ from pathlib import Path
 
 from paired import duration_text, in_pairs, new_parser, parse, run_load
 from processes import HOST, Failure, Scratch, require_programs, run_main, scratch_in
+from resp import call
 from rounds import Sample, count, folder, median_interval, order, select, table
-from stores import ApexKV, Redis, Store, call, slow_syncs
+from stores import ApexKV, Redis, Store, slow_syncs
 
 LOG_BYTES = "log bytes : old"
 LOGGED_WRITES = 21

@@ -1,10 +1,14 @@
-"""A Redis client that leaves replies unparsed, so that Python's speed is no part of a measurement."""
+"""The Redis client of the Python scripts.
+
+`Connection` leaves replies unparsed, so that Python's speed is no part of a measurement. `Client` parses them.
+"""
 
 import itertools
 import socket
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
-from processes import HOST, Failure
+from processes import HOST, TIMEOUT_SECONDS, Failure
 
 Argument = bytes | str | int
 Request = Sequence[Argument]
@@ -114,3 +118,103 @@ def ask(port: int, requests: bytes, timeout: float = REPLY_TIMEOUT_SECONDS) -> b
     if error := first_error(replies):
         raise Failure(error)
     return replies
+
+
+@dataclass(frozen=True)
+class Status:
+    """A simple string, such as OK."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
+
+
+@dataclass(frozen=True)
+class Error:
+    """An error reply, or `CLOSED`."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
+
+
+Reply = Status | Error | str | int | None | list["Reply"]
+
+OK = Status("OK")
+# Stands for each reply that is missing at the end of a connection.
+CLOSED = Error("the connection was closed")
+
+
+def is_error(reply: Reply, code: str) -> bool:
+    return isinstance(reply, Error) and reply.text.startswith(code)
+
+
+def texts(reply: Reply) -> list[str]:
+    """The strings and numbers of a reply, however nested. Nil has none."""
+    if isinstance(reply, list):
+        return [text for item in reply for text in texts(item)]
+    return [] if reply is None else [str(reply)]
+
+
+class Client:
+    """A connection whose replies are parsed as RESP2."""
+
+    def __init__(self, port: int) -> None:
+        self.socket = Connection(port, TIMEOUT_SECONDS).socket
+        self.input = self.socket.makefile("rb")
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self.input.close()
+        self.socket.close()
+
+    def send(self, *requests: Request) -> None:
+        self.socket.sendall(b"".join(map(array, requests)))
+
+    def receive(self) -> Reply:
+        """The next reply, which may be an error."""
+        line = self.input.readline().decode(errors="replace")
+        if not line.endswith("\r\n"):
+            return CLOSED
+        match line[0], line[1:-2]:
+            case "+", text:
+                return Status(text)
+            case "-", text:
+                return Error(text)
+            case ":", number:
+                return int(number)
+            case "$" | "*", "-1":
+                return None
+            case "$", length:
+                data = self.input.read(int(length))
+                return data.decode(errors="replace") if self.input.readline() else CLOSED
+            case "*", length:
+                return [self.receive() for _ in range(int(length))]
+        raise Failure(f"a reply is not RESP2: {line!r:.200}")
+
+    def require(self, what: Argument) -> Reply:
+        """The next reply. An error is a Failure that names `what`."""
+        reply = self.receive()
+        if isinstance(reply, Error):
+            raise Failure(f"{what!s} failed: {reply}")
+        return reply
+
+    def pipeline(self, requests: Sequence[Request]) -> list[Reply]:
+        """Sends the requests at once, and returns their replies, which may be errors."""
+        self.send(*requests)
+        return [self.receive() for _ in requests]
+
+
+def call(port: int, requests: Sequence[Request]) -> str:
+    """Sends a pipeline, and returns the last reply as text. An error among the replies is a Failure."""
+    with Client(port) as client:
+        client.send(*requests)
+        replies = [client.require(request[0]) for request in requests]
+    return " ".join(texts(replies[-1]))

@@ -1,30 +1,17 @@
 """The stores under test, on loopback and with default settings, except that Redis syncs every write."""
 
 import json
-import socket
 import time
 import urllib.request
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from measuring import Object
-from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output
+from processes import HOST, Process, Scratch, output
+from resp import call
 
 # A store is at rest once it has written nothing for the first time. One that never rests is waited for no longer than the second.
 REST_SECONDS, REST_TIMEOUT_SECONDS = 0.06, 5.0
-
-
-def call(port: int, commands: Sequence[Sequence[str]]) -> str:
-    """Sends a pipeline of Redis commands whose replies are strings or numbers, and returns the last reply."""
-    request = "".join(f"*{len(args)}\r\n" + "".join(f"${len(arg)}\r\n{arg}\r\n" for arg in args) for args in commands)
-    with socket.create_connection((HOST, port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as replies:
-        connection.sendall(request.encode())
-        for args in commands:
-            line = replies.readline().decode()
-            if not line or line.startswith("-"):
-                raise Failure(f"{args[0]} failed: {line.strip() or 'the connection was closed'}")
-            reply = replies.read(int(line[1:]) + 2).decode() if line.startswith("$") else line[1:]
-    return reply
 
 
 def info(port: int) -> dict[str, str]:

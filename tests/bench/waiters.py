@@ -10,7 +10,6 @@ import argparse
 import contextlib
 import resource
 import selectors
-import socket
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -20,8 +19,9 @@ from pathlib import Path
 from measuring import machine
 from paired import Target, add_only, in_pairs, print_heading, print_row
 from processes import HOST, TIMEOUT_SECONDS, Failure, require_programs, run_main, scratch_in
+from resp import Client, call, texts
 from rounds import count, folder
-from stores import ApexKV, call, info
+from stores import ApexKV, info
 
 ENTRIES = 60
 # Lets the nodes finish the work for one entry before the next arrives.
@@ -32,34 +32,18 @@ POLL_SECONDS = 2
 POLL = f"BRPOP {' '.join(f'queue:{number}' for number in range(20))} {POLL_SECONDS}"
 
 
-class Worker:
+class Worker(Client):
     """A connection that repeats one blocking command."""
 
     def __init__(self, port: int, command: str) -> None:
-        self.socket = socket.create_connection((HOST, port), TIMEOUT_SECONDS)
-        self.replies = self.socket.makefile("rb")
-        self.command = command
-
-    def send(self, command: str) -> None:
-        args = command.split()
-        request = f"*{len(args)}\r\n" + "".join(f"${len(arg)}\r\n{arg}\r\n" for arg in args)
-        self.socket.sendall(request.encode())
+        super().__init__(port)
+        self.request = command.split()
 
     def ask(self) -> None:
-        self.send(self.command)
+        self.send(self.request)
 
-    def receive(self) -> list[str]:
-        """The strings and numbers of the next reply. Nil has none."""
-        line = self.replies.readline().decode().strip()
-        if not line or line.startswith("-"):
-            raise Failure(f"a worker's command failed: {line or 'the connection was closed'}")
-        if line.startswith("*"):
-            return [text for _ in range(int(line[1:])) for text in self.receive()]
-        return [self.replies.readline().decode().strip() if line.startswith("$") else line[1:]]
-
-    def close(self) -> None:
-        self.replies.close()
-        self.socket.close()
+    def answer(self) -> list[str]:
+        return texts(self.require("a worker's command"))
 
 
 def wait_blocked(cluster: ApexKV, clients: int) -> None:
@@ -112,12 +96,12 @@ def entry_cost(cluster: ApexKV, consumers: int) -> float:
         before = cpu_milliseconds(cluster)
         for _ in range(ENTRIES):
             producer.ask()
-            [entry] = producer.receive()
+            [entry] = producer.answer()
             consumer = answered(selector)[0]
-            if entry not in consumer.receive():
+            if entry not in consumer.answer():
                 raise Failure(f"a consumer has got another entry than {entry}")
-            consumer.send(f"XACK events workers {entry}")
-            consumer.receive()
+            consumer.send(["XACK", "events", "workers", entry])
+            consumer.answer()
             consumer.ask()
             time.sleep(ENTRY_PAUSE_SECONDS)
         return (cpu_milliseconds(cluster) - before) / ENTRIES
@@ -133,7 +117,7 @@ def burst_syncs(cluster: ApexKV, at_leader: bool) -> float:
         cluster.settle()
         before = log_syncs(cluster, leader)
         call(cluster.ports[leader], [["LPUSH", "jobs", *jobs]])
-        if {worker.receive()[1] for worker in workers} != set(jobs):
+        if {worker.answer()[1] for worker in workers} != set(jobs):
             raise Failure("the workers have not got each job once")
         return log_syncs(cluster, leader) - before
 
@@ -143,7 +127,7 @@ def repeat_polls(selector: selectors.BaseSelector, least: int) -> int:
     polls = 0
     while polls < least:
         for worker in answered(selector):
-            worker.receive()
+            worker.answer()
             worker.ask()
             polls += 1
     return polls

@@ -10,11 +10,12 @@ import ssl
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from urllib.parse import quote
 
 from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output, require_programs, run_main, scratch_in
+from resp import Client, Request
 from webdriver import DOWN, ENTER, ESCAPE, LEFT, Browser
 
 NAMES, VALUE, NOTICE = "#list tbody td:first-child", "#detail pre", "#notice"
@@ -39,17 +40,12 @@ class Node:
         with urllib.request.urlopen(self.url + "/status", timeout=TIMEOUT_SECONDS) as response:
             return bool(json.load(response)["role"] == "leader")
 
-    def send(self, *commands: Sequence[object]) -> None:
-        """Sends Redis commands whose replies are simple strings, numbers or short bulk strings."""
-        with socket.create_connection((HOST, self.port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as replies:
+    def send(self, *commands: Request) -> None:
+        """Runs Redis commands one after the other."""
+        with Client(self.port) as client:
             for command in commands:
-                args = [arg if isinstance(arg, bytes) else str(arg).encode() for arg in command]
-                connection.sendall(b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%s\r\n" % (len(arg), arg) for arg in args))
-                reply = replies.readline()
-                if reply.startswith(b"$"):
-                    replies.readline()
-                elif not reply.startswith((b"+", b":")):
-                    raise Failure(f"{command[0]!r} failed: {reply!r}")
+                client.send(command)
+                client.require(command[0])
 
     def set_all(self, keys: Iterable[str | bytes], value: str = "v") -> None:
         self.send(["MSET", *(part for key in keys for part in (key, value))])
@@ -153,7 +149,7 @@ class Check:
             b"\xff\xfe": r"\xff\xfe",
         }
         long = [b"\xff" * 65533 + end for end in (b"1", b"2")]
-        node.send(*(["SET", b"h:" + key, f"{markup}{number}"] for number, key in enumerate([*shown, *long])))
+        node.send(*(("SET", b"h:" + key, f"{markup}{number}") for number, key in enumerate([*shown, *long])))
         browser.open(node.url + "/#keys?prefix=h:")
         self.shows("hostile names stay text", NAMES, *shown.values(), *[r"\xff" * 509 + "… (64 KiB)"] * 2)
         for number, name in enumerate([*shown.values(), *(r"\xff" * 65533 + end for end in "12")]):
@@ -237,7 +233,7 @@ class Check:
         read = "redis.call('XREADGROUP', 'GROUP', 'mail', 'ada', 'COUNT', 2, 'STREAMS', KEYS[1], '>') return 1"
         for length in (3, 300):
             key = f"events{length}"
-            entries = (["XADD", key, number + 1, "n", number] for number in range(length))
+            entries = (("XADD", key, number + 1, "n", number) for number in range(length))
             node.send(["SELECT", 5], *entries, ["XGROUP", "CREATE", key, "mail", 0], ["EVAL", read, 1, key])
             self.browser.open(f"{node.url}/#queues?db=5&key={key}")
             self.shows("a group with its lag", "#groups table:first-child td", "mail", "1", "2", str(length - 2))

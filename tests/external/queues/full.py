@@ -11,7 +11,8 @@ from functools import partial
 from pathlib import Path
 
 from processes import Failure, Scratch
-from stores import ApexKV, call
+from resp import call
+from stores import ApexKV
 from workload import HERE, Application, at_port
 
 # The smallest disk on which segments, reserve and headroom have their usual proportions.
@@ -147,7 +148,7 @@ def pop_without_headroom(scratch: Scratch, options: Namespace) -> str:
     for _ in range(200):
         call(cluster.port, [["PUBLISH", "news", "x" * 10_000]])
     for number in range(items):
-        popped = call(cluster.port, [["LPOP", "queue"]]).strip()
+        popped = call(cluster.port, [["LPOP", "queue"]])
         if popped != f"{number:050000}":
             raise Failure(f"pop {number} has returned item {popped[-10:]}")
     cluster.wait_for_space()

@@ -13,9 +13,10 @@ from pathlib import Path
 from apiserver import ApiServer
 from measuring import progress
 from processes import TIMEOUT_SECONDS, Scratch, output
+from resp import call
 from rounds import in_rounds, table
 from servers import VOTERS, Cluster
-from stores import ApexKV, Redis, Store, call
+from stores import ApexKV, Redis, Store
 from workload import PROGRAMS, Workload, at_port, through_sentinels
 
 ERRORS_SHOWN = 3

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from network import Network
 from processes import HOST, Failure, Scratch, output
-from stores import ApexKV, Redis, call, info, slow_syncs
+from resp import call
+from stores import ApexKV, Redis, info, slow_syncs
 
 FAULTS = ("kill", "freeze", "partition")
 VOTERS = 3

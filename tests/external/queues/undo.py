@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from processes import Failure, Scratch, output
-from stores import ApexKV, call
+from resp import call
+from stores import ApexKV
 
 HERE = Path(__file__).resolve().parent
 BACKLOG = 3000

@@ -9,18 +9,16 @@ import json
 import re
 import secrets
 import signal
-import socket
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import BinaryIO
 
-from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output, require_programs, run_main, scratch_in
+from processes import HOST, Failure, Process, Scratch, output, require_programs, run_main, scratch_in
+from resp import CLOSED, OK, Client, Reply, Status, is_error
 
 PAGE = Path(__file__).with_name("README.md")
 SECRET = secrets.token_hex(32)
 KEYS = [f"key:{number}" for number in range(600)]
-CLOSED = "the connection was closed"
 UNSUPPORTED = """
     MULTI | WATCH k | BLPOP k 1 | BRPOPLPUSH k l 1 | BZPOPMIN k 1 | XADD k * a 1 | XREAD STREAMS k 0 | PUBLISH c m | SUBSCRIBE c | SCAN 0
     | KEYS * | DBSIZE | FLUSHDB | RENAME k l | MSETNX k 1 | SELECT 0 | INFO | HELLO 3 | CLIENT SETNAME n | AUTH default secret
@@ -33,6 +31,11 @@ def expect(found: object, wanted: object, what: str) -> None:
         raise Failure(f"{what}: expected {str(wanted)[:300]}, found {str(found)[:300]}")
 
 
+def expect_error(found: Reply, code: str, what: str) -> None:
+    if not is_error(found, code):
+        raise Failure(f"{what}: expected the error {code}, found {found!r:.300}")
+
+
 def from_page(language: str, end: str) -> str:
     """Returns the page's block of code in this language, up to the line that matches `end`."""
     found = re.search(rf"^```{language}\n(.*?)^{end}", PAGE.read_text(), re.DOTALL | re.MULTILINE)
@@ -41,31 +44,15 @@ def from_page(language: str, end: str) -> str:
     return found[1]
 
 
-def read_reply(replies: BinaryIO) -> object:
-    """Returns a status or an error with its first byte, so that neither looks like a value."""
-    line = replies.readline().decode().rstrip()
-    if line.startswith("*"):
-        return [read_reply(replies) for _ in range(int(line[1:]))]
-    if line.startswith("$"):
-        return None if line == "$-1" else replies.read(int(line[1:]) + 2)[:-2].decode()
-    return int(line[1:]) if line.startswith(":") else line or CLOSED
-
-
-def pipeline(port: int, commands: Sequence[Sequence[str]], secret: str | None = SECRET) -> list[object]:
+def pipeline(port: int, commands: Sequence[Sequence[str]], secret: str | None = SECRET) -> list[Reply]:
     """Logs in on a new connection, sends the commands at once, and returns their replies."""
-    with socket.create_connection((HOST, port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as replies:
-
-        def exchange(commands: Sequence[Sequence[str]]) -> list[object]:
-            frames = (f"*{len(args)}\r\n" + "".join(f"${len(arg)}\r\n{arg}\r\n" for arg in args) for args in commands)
-            connection.sendall("".join(frames).encode())
-            return [read_reply(replies) for _ in commands]
-
+    with Client(port) as client:
         if secret:
-            expect(exchange([["AUTH", secret]]), ["+OK"], "the login")
-        return exchange(commands)
+            expect(client.pipeline([["AUTH", secret]]), [OK], "the login")
+        return client.pipeline(commands)
 
 
-def call(port: int, *args: str) -> object:
+def call(port: int, *args: str) -> Reply:
     return pipeline(port, [args])[0]
 
 
@@ -116,14 +103,14 @@ def start_nutcracker(scratch: Scratch, shards: Sequence[Shard]) -> int:
     settings = from_page("yaml", "  servers:").replace("127.0.0.1:6379", f"{HOST}:{port}").replace("SECRET", SECRET)
     file.write_text(settings + "  servers:\n" + "".join(f"    - {HOST}:{shard.port}:1 {shard.name}\n" for shard in shards))
     scratch.start(["nutcracker", "--conf-file", file, "--output", "/dev/stderr", "--stats-addr", HOST, "--stats-port", scratch.port()])
-    scratch.wait_for("nutcracker", lambda: call(port, "PING") == "+PONG")
+    scratch.wait_for("nutcracker", lambda: call(port, "PING") == Status("PONG"))
     return port
 
 
 def check_commands(port: int, a: Shard, b: Shard) -> None:
     for address in (port, a.port):
-        expect(str(pipeline(address, [["GET", "k"]], secret=None)[0])[:7], "-NOAUTH", "a GET without a login")
-    expect(call(port, "MSET", *(word for key in KEYS for word in (key, key))), "+OK", "MSET over both clusters")
+        expect_error(pipeline(address, [["GET", "k"]], secret=None)[0], "NOAUTH", "a GET without a login")
+    expect(call(port, "MSET", *(word for key in KEYS for word in (key, key))), OK, "MSET over both clusters")
     expect(call(port, "MGET", *KEYS), KEYS, "MGET over both clusters")
     in_a, in_b = a.own_keys(), b.own_keys()
     expect(sorted(in_a + in_b), sorted(KEYS), "each key is in one cluster")
@@ -131,7 +118,7 @@ def check_commands(port: int, a: Shard, b: Shard) -> None:
     tag_a, tag_b = f"{{{in_a[0]}}}", f"{{{in_b[0]}}}"
     script = "redis.call('set', KEYS[2], 'v') return redis.call('incr', KEYS[1])"
     steps: list[tuple[list[str], object]] = [
-        (["SET", "ttl", "v", "EX", "1000"], "+OK"),
+        (["SET", "ttl", "v", "EX", "1000"], OK),
         (["PERSIST", "ttl"], 1),
         (["HSET", "hash", "f", "v"], 1),
         (["ZADD", "sorted", "1", "m"], 1),
@@ -202,9 +189,9 @@ def check_outage(port: int, up: Shard, down: Shard) -> None:
     served, unserved = up.own_keys()[0], down.own_keys()[0]
     down.nodes[0].kill()
     for _ in range(5):
-        expect(str(call(port, "SET", unserved, "changed"))[:4], "-ERR", "a write to a cluster that is down")
-    expect(str(call(port, "MSET", served, "half", unserved, "half"))[:4], "-ERR", "an MSET over both clusters")
-    expect(pipeline(port, [["GET", served], ["SET", served, served]]), ["half", "+OK"], "its half in the other cluster")
+        expect_error(call(port, "SET", unserved, "changed"), "ERR", "a write to a cluster that is down")
+    expect_error(call(port, "MSET", served, "half", unserved, "half"), "ERR", "an MSET over both clusters")
+    expect(pipeline(port, [["GET", served], ["SET", served, served]]), ["half", OK], "its half in the other cluster")
     expect(call(up.port, "GET", unserved), None, "the key in the wrong cluster")
     down.nodes[0].start()
     down.scratch.wait_for("all keys after the outage", lambda: call(port, "MGET", *KEYS) == KEYS)
@@ -223,7 +210,7 @@ def move_keys(port: int, old: Sequence[Shard]) -> int | None:
                 return None
             value, ttl = pipeline(shard.port, [["GET", key], ["PTTL", key]])
             expiry = [] if ttl == -1 else ["PX", str(ttl)]
-            if call(port, "SET", key, str(value), *expiry) != "+OK":
+            if call(port, "SET", key, str(value), *expiry) != OK:
                 return None
             expect(call(shard.port, "DEL", key), 1, "deleting the old copy")
             moved += 1
