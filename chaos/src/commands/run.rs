@@ -23,6 +23,8 @@ use std::sync::Arc;
 
 /// Default of `--mixed`.
 const MIXED_CLIENTS: u16 = 4;
+/// Counting all faults of a very long run would delay its start.
+const COUNTED_FAULTS_MAX: usize = 100_000;
 
 /// Runs the command and returns the exit code.
 pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
@@ -48,17 +50,18 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     conclude::preflight(&load)?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), load.verbose).with_progress());
-    let faults = schedule(seed, usize::from(arguments.scratch.nodes), arguments.duration, &kinds);
     let start = if kinds.iter().any(|kind| kind.targets_links()) {
         ScratchCluster::start_with_network
     } else {
         ScratchCluster::start
     };
     let mut scratch = start(&arguments.scratch, &stop)?;
-    let plan = RunPlan { arguments, load, seed, kinds, faults };
+    let plan = RunPlan { arguments, load, seed, kinds };
     let nodes = scratch.len();
     let time = humantime::format_duration(arguments.duration);
-    screen.line(format_args!("Seed {seed}: up to {} faults in {time} on {nodes} nodes", plan.faults.len()));
+    let count = plan.faults().take(COUNTED_FAULTS_MAX).count();
+    let bound = if count < COUNTED_FAULTS_MAX { "up to" } else { "at least" };
+    screen.line(format_args!("Seed {seed}: {bound} {count} faults in {time} on {nodes} nodes"));
     screen.line(format_args!("Scratch folder {}", scratch.folder().display()));
     let result = inject_and_verify(&plan, &mut scratch, &stop, &screen);
     if !matches!(result, Ok(EXIT_OK | EXIT_INTERRUPTED)) {
@@ -75,10 +78,13 @@ struct RunPlan<'a> {
     load: LoadArguments,
     seed: u64,
     kinds: Vec<FaultType>,
-    faults: Vec<Fault>,
 }
 
 impl RunPlan<'_> {
+    fn faults(&self) -> impl Iterator<Item = Fault> {
+        schedule(self.seed, usize::from(self.arguments.scratch.nodes), self.arguments.duration, &self.kinds)
+    }
+
     fn heading(&self, injected: usize) -> Heading {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         let facts = vec![
@@ -127,7 +133,7 @@ fn inject_and_verify(
     let is_judged = can_judge_survivors(&settings, &plan.kinds);
     let sampled = if is_judged { scratch.endpoints() } else { Vec::new() };
     let started = load.session().started;
-    let inject = || Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
+    let inject = || Nemesis::new(scratch, &mut load, stop, screen).execute(plan.faults(), plan.arguments.duration);
     let (executed, samples) = sampling::during(&sampled, started, || read_leases::count_during(&counted, inject));
     let ((injected, outcome), lease_reads) = executed;
     let mut evidence = load.finish();

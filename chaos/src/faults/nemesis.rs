@@ -38,15 +38,14 @@ pub(crate) struct Nemesis<'a> {
 /// A fault that has been injected and not healed yet.
 #[derive(Clone, Copy)]
 struct ActiveFault {
-    schedule_index: usize,
+    fault: Fault,
     injected_index: usize,
 }
 
-/// The start or end of the fault with this index in the schedule. At equal times, an end sorts before a start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum FaultEvent {
-    Heal(usize),
-    Inject(usize),
+/// Returns the end and the position of the active fault that ends first, if that fault ends by `time`.
+fn next_to_heal(active: &[ActiveFault], time: Duration) -> Option<(Duration, usize)> {
+    let ends = active.iter().map(|active| active.fault.end());
+    ends.zip(0..).min().filter(|(end, _)| *end <= time)
 }
 
 impl Nemesis<'_> {
@@ -74,32 +73,41 @@ impl Nemesis<'_> {
 
     /// Executes the schedule and waits for the end of the run, then heals any active fault. Returns the faults that
     /// were injected, even on failure. Fails if a node exits unexpectedly or a stop or membership change times out.
-    pub(crate) fn execute(mut self, faults: &[Fault], duration: Duration) -> (Vec<InjectedFault>, Result<(), Error>) {
+    pub(crate) fn execute(
+        mut self,
+        faults: impl Iterator<Item = Fault>,
+        duration: Duration,
+    ) -> (Vec<InjectedFault>, Result<(), Error>) {
         let mut outcome = self.run_schedule(faults, duration);
-        while let Some(index) = self.active.first().map(|active| active.schedule_index) {
-            outcome = outcome.and(self.heal(&faults[index], index));
+        while !self.active.is_empty() {
+            outcome = outcome.and(self.heal(0));
         }
         outcome = outcome.and_then(|()| self.complete_restart());
         outcome = outcome.and_then(|()| self.complete_change());
         (self.injected, outcome)
     }
 
-    fn run_schedule(&mut self, faults: &[Fault], duration: Duration) -> Result<(), Error> {
-        let ends = faults.iter().enumerate().map(|(number, fault)| (fault.end(), FaultEvent::Heal(number)));
-        let begins = faults.iter().enumerate().map(|(number, fault)| (fault.at, FaultEvent::Inject(number)));
-        let mut events: Vec<(Duration, FaultEvent)> = begins.chain(ends).collect();
-        events.sort();
-        for (at, event) in events {
-            if self.wait_until(self.started + at)? {
+    fn run_schedule(&mut self, faults: impl Iterator<Item = Fault>, duration: Duration) -> Result<(), Error> {
+        for fault in faults {
+            if self.advance_to(fault.at)? {
                 return Ok(());
             }
-            match event {
-                FaultEvent::Inject(number) => self.inject(&faults[number], number)?,
-                FaultEvent::Heal(number) => self.heal(&faults[number], number)?,
-            }
+            self.inject(&fault)?;
         }
-        self.wait_until(self.started + duration)?;
+        self.advance_to(duration)?;
         Ok(())
+    }
+
+    /// Waits until this time of the run, and heals each fault that ends by then. Returns whether the user has requested
+    /// a stop.
+    fn advance_to(&mut self, time: Duration) -> Result<bool, Error> {
+        while let Some((end, position)) = next_to_heal(&self.active, time) {
+            if self.wait_until(self.started + end)? {
+                return Ok(true);
+            }
+            self.heal(position)?;
+        }
+        self.wait_until(self.started + time)
     }
 
     /// Waits until `instant`. Returns whether the user has requested a stop. Fails if a node exits unexpectedly.
@@ -117,7 +125,7 @@ impl Nemesis<'_> {
         }
     }
 
-    fn inject(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
+    fn inject(&mut self, fault: &Fault) -> Result<(), Error> {
         let nodes = self.scratch.len();
         let leader = self.scratch.leader();
         let aimed_at = match fault.victim {
@@ -166,7 +174,7 @@ impl Nemesis<'_> {
                 }
             }
         }
-        self.active.push(ActiveFault { schedule_index: number, injected_index: self.injected.len() });
+        self.active.push(ActiveFault { fault: *fault, injected_index: self.injected.len() });
         self.injected.push(InjectedFault {
             span: Span { from, to: from },
             kind: fault.action.kind(),
@@ -182,12 +190,9 @@ impl Nemesis<'_> {
         active.any(|fault| fault.kind == FaultType::Pause && fault.victims.contains(&node))
     }
 
-    /// Heals the fault with this index, if it was injected.
-    fn heal(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
-        let Some(position) = self.active.iter().position(|active| active.schedule_index == number) else {
-            return Ok(());
-        };
-        let injected_index = self.active.remove(position).injected_index;
+    /// Heals the fault at this position of `active`.
+    fn heal(&mut self, position: usize) -> Result<(), Error> {
+        let ActiveFault { fault, injected_index } = self.active.remove(position);
         let victims = self.injected[injected_index].victims.clone();
         let done = match fault.action {
             FaultAction::Kill => "restart",

@@ -22,7 +22,9 @@ const GAP_MS: std::ops::Range<u64> = 1_000..2_500;
 const DELAY_MS: std::ops::Range<u64> = 5..250;
 /// Age in milliseconds at which a connection breaks.
 const BREAK_AGE_MS: std::ops::Range<u64> = 20..300;
-/// The RNG stream for link faults; process faults use stream 0.
+/// The RNG stream for process faults.
+const PROCESSES_STREAM: u64 = 0;
+/// The RNG stream for link faults.
 const LINKS_STREAM: u64 = 1;
 /// The RNG stream for membership changes.
 const MEMBERS_STREAM: u64 = 2;
@@ -180,31 +182,40 @@ impl Fault {
 
 /// Returns the faults for a run, ordered by start time. All of them end within `duration`. Panics if `kinds` is empty
 /// or the cluster is too small for one of them.
-pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
+///
+/// The faults are generated on demand, because those of a very long run do not fit into memory.
+pub(crate) fn schedule(
+    seed: u64,
+    nodes: usize,
+    duration: Duration,
+    kinds: &[FaultType],
+) -> impl Iterator<Item = Fault> + use<> {
     let possible = kinds.iter().all(|kind| kind.nodes_min() <= nodes);
     assert!(possible && !kinds.is_empty(), "a schedule of {kinds:?} for {nodes} nodes");
     let (of_members, others): (Vec<FaultType>, Vec<FaultType>) =
         kinds.iter().partition(|kind| **kind == FaultType::Members);
     let (of_links, of_processes): (Vec<FaultType>, Vec<FaultType>) =
         others.iter().partition(|kind| kind.targets_links());
-    let mut faults = sequence(ChaCha8Rng::seed_from_u64(seed), nodes, duration, &of_processes);
-    for (stream, kinds) in [(LINKS_STREAM, of_links), (MEMBERS_STREAM, of_members)] {
+    let streams = [(PROCESSES_STREAM, of_processes), (LINKS_STREAM, of_links), (MEMBERS_STREAM, of_members)];
+    let mut sequences = streams.map(|(stream, kinds)| {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(stream);
-        faults.extend(sequence(rng, nodes, duration, &kinds));
-    }
-    faults.sort_by_key(|fault| fault.at);
-    faults
+        sequence(rng, nodes, kinds).take_while(move |fault| fault.end() <= duration).peekable()
+    });
+    std::iter::from_fn(move || {
+        let starts = sequences.iter_mut().filter_map(|sequence| Some((sequence.peek()?.at, sequence)));
+        let (_, earliest) = starts.min_by_key(|(at, _)| *at)?;
+        earliest.next()
+    })
 }
 
-/// Generates one sequence of non-overlapping faults.
-fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
-    if kinds.is_empty() {
-        return Vec::new();
-    }
-    let mut faults = Vec::new();
+/// Generates an endless sequence of non-overlapping faults, or none if `kinds` is empty.
+fn sequence(mut rng: ChaCha8Rng, nodes: usize, kinds: Vec<FaultType>) -> impl Iterator<Item = Fault> {
     let mut at = LEAD_IN;
-    loop {
+    std::iter::from_fn(move || {
+        if kinds.is_empty() {
+            return None;
+        }
         let kind = kinds[rng.random_range(0..kinds.len() as u64) as usize];
         let victim = match rng.random_range(0..10u32) {
             0..6 => Victim::Leader,
@@ -230,12 +241,10 @@ fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[Faul
             FaultType::Members => FaultAction::Members { leaves: rng.random_bool(0.5) },
             FaultType::Stop => FaultAction::Stop,
         };
-        if at + length > duration {
-            return faults;
-        }
-        faults.push(Fault { at, length, action, victim });
+        let fault = Fault { at, length, action, victim };
         at += length + milliseconds(&mut rng, GAP_MS);
-    }
+        Some(fault)
+    })
 }
 
 fn milliseconds(rng: &mut ChaCha8Rng, range: std::ops::Range<u64>) -> Duration {

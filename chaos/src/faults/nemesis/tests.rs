@@ -26,5 +26,12 @@ fn faults_are_described_within_the_width_of_a_terminal() {
 
 #[test]
 fn a_fault_ends_before_the_next_begins_at_the_same_time() {
-    assert!(FaultEvent::Heal(7) < FaultEvent::Inject(0));
+    let second = Duration::from_secs(1);
+    let active = [3 * second, second].map(|length| ActiveFault {
+        fault: Fault { at: second, length, action: FaultAction::Kill, victim: Victim::Leader },
+        injected_index: 0,
+    });
+    assert_eq!(next_to_heal(&active, second), None);
+    assert_eq!(next_to_heal(&active, 2 * second), Some((2 * second, 1)));
+    assert_eq!(next_to_heal(&active, 9 * second), Some((2 * second, 1)));
 }

@@ -6,6 +6,10 @@ fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
+fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
+    super::schedule(seed, nodes, duration, kinds).collect()
+}
+
 #[test]
 fn the_seed_alone_decides() {
     assert_eq!(schedule(7, 3, MINUTE, &FaultType::ALL), schedule(7, 3, MINUTE, &FaultType::ALL));
