@@ -414,7 +414,7 @@ fn endpoint(text: &str) -> Result<String, String> {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let duration = humantime::parse_duration(text)
+    let duration = input::duration(text)
         .map_err(|error| format!("{error}; give a number and a unit, for example 500ms or 30s"))?;
     if duration.is_zero() {
         return Err("it must be longer than zero, for example 30s".to_owned());

@@ -258,7 +258,7 @@ pub struct Flags {
         long,
         value_name = "DURATION",
         default_value = "1s",
-        value_parser = parse_optional_duration,
+        value_parser = parse_slow,
         env = "APEXKV_SLOW"
     )]
     pub slow: Duration,
@@ -623,11 +623,7 @@ fn parse_duration(text: &str) -> std::result::Result<Duration, String> {
     if text.chars().all(|c| c.is_ascii_digit()) {
         return Err(format!("'{text}' has no unit; write {text}ms or {text}s"));
     }
-    // `humantime` panics if the sum of several large numbers overflows.
-    if text.len() > 60 || text.split(|c: char| !c.is_ascii_digit()).any(|number| number.len() > 9) {
-        return Err(format!("'{text}' is too long for a duration"));
-    }
-    humantime::parse_duration(text).map_err(|error| error.to_string())
+    input::duration(text).map_err(|error| format!("{error}; give a number and a unit, for instance 250ms or 5s"))
 }
 
 /// Parses a duration. `0` and `none` mean disabled, and yield zero.
@@ -635,15 +631,13 @@ fn parse_optional_duration(text: &str) -> std::result::Result<Duration, String> 
     if ["0", "none"].contains(&text) { Ok(Duration::ZERO) } else { parse_duration(text) }
 }
 
+/// Parses `--slow`. The slow log keeps its threshold in 64 bits of nanoseconds.
+fn parse_slow(text: &str) -> std::result::Result<Duration, String> {
+    Ok(parse_optional_duration(text)?.min(Duration::from_nanos(u64::MAX)))
+}
+
 fn parse_size(text: &str) -> std::result::Result<u64, String> {
-    // `parse_size` panics on some numbers with 20 or more digits.
-    if text.len() >= 20 {
-        return Err(format!("'{text}' is too long for a size"));
-    }
-    parse_size::Config::new()
-        .with_binary()
-        .parse_size(text)
-        .map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
+    input::binary_size(text).map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
 }
 
 #[cfg(test)]

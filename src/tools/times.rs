@@ -1,5 +1,6 @@
 //! Times as people type them. Whatever could mean two moments is refused.
 
+use apexkv_client::input;
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::DateTimeParser;
@@ -63,7 +64,7 @@ fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Result<TypedTime, Stri
         return typed(now, false);
     }
     if let Some(age) = text.strip_suffix("ago") {
-        let age = humantime::parse_duration(age.trim()).map_err(|error| format!("{error}; {FORMS}"))?;
+        let age = input::duration(age.trim()).map_err(|error| format!("{error}; {FORMS}"))?;
         return typed(now.checked_sub(age).map_err(|_| "that is before 1970")?, false);
     }
     if let Some(seconds) = text.strip_prefix('@') {

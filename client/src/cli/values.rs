@@ -1,12 +1,12 @@
 //! Parsers for flag values that have a unit. Each error gives an example of a valid value.
 
-use apexkv_client::LeaseId;
 use apexkv_client::protocol::coordination::LEASE_TTL_MIN;
+use apexkv_client::{LeaseId, input};
 use std::time::Duration;
 
 /// Parses `host:port`. Accepts the empty entry that follows a trailing comma.
 pub(crate) fn endpoint(text: &str) -> Result<String, String> {
-    let endpoint = apexkv_client::input::address(text)?;
+    let endpoint = input::address(text)?;
     if !endpoint.is_empty() {
         apexkv_client::check_endpoint(&endpoint)?;
     }
@@ -15,8 +15,8 @@ pub(crate) fn endpoint(text: &str) -> Result<String, String> {
 
 /// A duration above zero, with its unit.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let duration = humantime::parse_duration(text)
-        .map_err(|error| format!("{error}; give a number and a unit, for example 250ms or 5s"))?;
+    let duration =
+        input::duration(text).map_err(|error| format!("{error}; give a number and a unit, for example 250ms or 5s"))?;
     if duration.is_zero() { Err("it must be longer than zero, for example 250ms".to_owned()) } else { Ok(duration) }
 }
 
@@ -73,8 +73,7 @@ pub(crate) fn wait(text: &str) -> Result<Wait, String> {
 
 /// A size in bytes, plain or with a unit.
 pub(crate) fn size(text: &str) -> Result<u64, String> {
-    parse_size::parse_size(text)
-        .map_err(|error| format!("{error}; give bytes, or a number and a unit, for example 4KiB"))
+    input::decimal_size(text).map_err(|error| format!("{error}; give bytes, or a number and a unit, for example 4KiB"))
 }
 
 /// A number per second, plain or with k (a thousand) or M (a million).

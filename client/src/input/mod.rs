@@ -6,8 +6,9 @@
 //! |---|---|
 //! | `address` | `host:port`, also as a URL |
 //! | `path` | paths with `~`, or with quotes and whitespace from an env file |
+//! | `quantity` | durations and sizes, however large |
 //! | `secret` | secrets with a byte order mark, quotes or whitespace |
-//! | `text` | text files, environment variables and durations |
+//! | `text` | text files, environment variables, and the `M` that means months |
 //! | `file_kind`, `recipe` | files of other programs: what they are, and the commands that bring them in |
 //! | `command_line` | applies all this to a command line of `clap`; needs the cargo feature `clap` |
 
@@ -18,6 +19,8 @@ mod command_line;
 mod file_kind;
 mod path;
 #[cfg(feature = "clap")]
+mod quantity;
+#[cfg(feature = "clap")]
 mod recipe;
 #[cfg(feature = "users")]
 mod secret;
@@ -27,6 +30,8 @@ pub use address::address;
 #[cfg(feature = "clap")]
 pub use command_line::{name_variable, parse};
 pub use path::{path, path_warning};
+#[cfg(feature = "clap")]
+pub use quantity::{binary_size, decimal_size, duration};
 #[cfg(feature = "clap")]
 pub use recipe::{FileReader, ForeignFile};
 #[cfg(feature = "users")]

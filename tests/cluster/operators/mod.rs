@@ -3,6 +3,7 @@
 //! | file | covers |
 //! |---|---|
 //! | `settings` | flags, environment and config file; SIGHUP |
+//! | `quantities` | extreme durations and sizes, in all three programs |
 //! | `setup` | a single node that creates and renews its own certificates |
 //! | `startup` | invalid flags, unusable directories, ports in use, corruption |
 //! | `stopping` | signals |
@@ -27,6 +28,7 @@ mod health;
 mod load;
 mod memory;
 mod problems;
+mod quantities;
 mod settings;
 mod setup;
 mod slow;

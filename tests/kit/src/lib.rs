@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`corpus`] | the replay of a fuzz target's inputs |
 //! | [`ports`] | listeners, dead endpoints and the ports of clusters |
+//! | [`quantities`] | extreme and malformed durations and sizes |
 //! | [`redis`] | a Redis client |
 //! | [`resp`] | requests and replies as bytes, and replies with all their details |
 //! | `settings` | the seed of a random test, and the length of a long one |
@@ -11,6 +12,7 @@
 
 pub mod corpus;
 pub mod ports;
+pub mod quantities;
 pub mod redis;
 pub mod resp;
 mod settings;
