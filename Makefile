@@ -11,8 +11,9 @@ BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
 LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
 # The commit of the last release.
-RELEASED := 475e0c25
-# The last releases that support only feature levels 2 and 1.
+RELEASED := f25cc637
+# The last releases that support only feature levels 3, 2 and 1.
+LEVEL_3_RELEASE := 475e0c25
 LEVEL_2_RELEASE := 0bb8fa36
 LEVEL_1_RELEASE := 5d66a8e
 
@@ -54,7 +55,7 @@ help-all:
 	@echo '  sanitize           the tests of C and unsafe code under AddressSanitizer, with SCRIPTS=1000 generated Lua scripts'
 	@echo '  sanitize-quick     a sample of those tests under valgrind, without another build'
 	@echo '  root-test          the tests that need root'
-	@echo '  upgrade-test       build the releases 0.3.0, 0.2.0 and 0.1.0; from each, upgrade a loaded cluster node by node, and back'
+	@echo '  upgrade-test       build the releases 0.1.0 to 0.4.0; from each, upgrade a loaded cluster node by node, and back'
 	@echo '  manual-test        run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo '  browser-test       check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo '  fulldisk           fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
@@ -184,7 +185,8 @@ UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/r
 	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade upgraded -- --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	$(call UPGRADE,$(RELEASED),3)
+	$(call UPGRADE,$(RELEASED),4)
+	$(call UPGRADE,$(LEVEL_3_RELEASE),3)
 	$(call UPGRADE,$(LEVEL_2_RELEASE),2)
 	$(call UPGRADE,$(LEVEL_1_RELEASE),1)
 

@@ -78,8 +78,7 @@ def all_rows() -> Iterator[Row]:
     for sync_ms in (0, 2, 10):
         for request, connections in (("SET", 64), ("INCR", 64), ("LPUSH", 64), ("EVAL-SHA", 64), ("mixed", 64), ("mixed", 4)):
             name = f"gate {request} {connections}x1 : old, {sync_ms} ms"
-            target = 1.3 if (request, connections, sync_ms) == ("mixed", 64, 2) else 0.97
-            yield Row(name, "redis", request.lower(), connections, 1, replace(OLD, sync_ms=sync_ms), target)
+            yield Row(name, "redis", request.lower(), connections, 1, replace(OLD, sync_ms=sync_ms), 0.97)
     for connections, depth in ((1, 1), (64, 1), (8, 64)):
         yield against_old("RESP", "INCR", connections, depth, 0.97)
     for request in ("SET", "GET", "INCR"):
