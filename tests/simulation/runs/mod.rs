@@ -116,7 +116,11 @@ fn play(world: &mut World) -> RunReport {
         world.oracle.operations[mark..].iter().any(|operation| operation.committed)
     });
     world.quiet = true;
-    if world.plan.scarcity.is_some() {
+    if let Some(scarcity) = world.plan.scarcity {
+        // The small memory of a voter that stays away limits the others for a minute.
+        if scarcity.index_bytes.is_some() && (isolated != 0 || world.members.iter().any(|member| member.gone)) {
+            world.run_until(world.now + 60_000 * MILLISECOND);
+        }
         expect_producer(world);
     }
     let agreed_after = wait_for(world, "does not agree", |world| agree(world, isolated));
