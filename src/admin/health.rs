@@ -68,10 +68,8 @@ impl ReadyOptions<'_> {
                 |_| format!("`{TOLERANCE}={}` is not a number of nodes, such as {TOLERANCE}=1", text.escape_debug());
             text.parse().map_err(invalid)
         };
-        // `humantime` panics on some inputs longer than 20 characters.
         let wait = |text: &str| {
-            if text.len() <= 12
-                && let Ok(wait) = humantime::parse_duration(text)
+            if let Ok(wait) = apexkv_client::input::duration(text)
                 && wait <= WAIT_MAX
             {
                 return Ok(wait);

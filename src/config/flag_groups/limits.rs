@@ -10,9 +10,8 @@ use std::time::Duration;
 
 /// A smaller value is more likely a size that lacks its unit.
 const HISTORY_BYTES_MIN: u64 = 1 << 10;
-/// The default memory of the history: these bytes, but at most this part of the memory.
-const PLAIN_HISTORY: (u64, u64) = (HISTORY_BYTES, 16);
-const ETCD_HISTORY: (u64, u64) = (256 << 20, 8);
+/// The default with `--listen-etcd`, unless the memory is too small for it.
+const ETCD_HISTORY_BYTES: u64 = 256 << 20;
 const COMMAND_TIMES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3_600);
 /// With less, ordinary scripts fail.
 const COMMAND_MEMORY_MIN: u64 = 1 << 20;
@@ -55,8 +54,8 @@ pub(crate) struct LimitFlags {
 
 impl LimitFlags {
     pub(super) fn history_bytes(&self, serves_etcd: bool) -> u64 {
-        let (bytes, divisor) = if serves_etcd { ETCD_HISTORY } else { PLAIN_HISTORY };
-        self.history_bytes.unwrap_or_else(|| bytes.min(memory::size() / divisor))
+        let bytes = if serves_etcd { ETCD_HISTORY_BYTES } else { HISTORY_BYTES };
+        self.history_bytes.unwrap_or_else(|| bytes.min(memory::plan().history_bytes_max(serves_etcd)))
     }
 
     pub(super) fn check(&self) -> Result<()> {
