@@ -9,6 +9,7 @@ use crate::simulation::world::backlog::BacklogMode;
 /// All nodes must be intact, and have ample space.
 pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan) {
     consume_all(world);
+    wait_for(world, "does not agree before its backlog", |world| agree(world, 0));
     for member in &mut world.members {
         let store = &member.running().store;
         let (live_bytes, index_bytes) = (store.live_bytes(), store.index_bytes());

@@ -9,7 +9,7 @@ use apexkv::replica::controller::departures::PublishedDepartures;
 use apexkv::replica::event::Event;
 use apexkv::service::cluster::drain::DrainPhase;
 
-use crate::simulation::plan::{MILLISECOND, SECOND, Time};
+use crate::simulation::plan::{SECOND, Time};
 use crate::simulation::world::World;
 use crate::simulation::world::node::number_of;
 
@@ -37,7 +37,8 @@ struct RemovalWitness {
     /// When the leader first asked each member to drain, in milliseconds of its own clock.
     asked_at: BTreeMap<NodeId, u64>,
     drained: BTreeSet<NodeId>,
-    silent: BTreeSet<NodeId>,
+    /// Until when each member may be removed for its silence. A change of the voters first waits for a no-op.
+    silent_until: BTreeMap<NodeId, u64>,
 }
 
 impl World {
@@ -74,14 +75,15 @@ impl World {
 
     /// Checks the members that a leader has removed in this turn.
     pub(super) fn check_removals(&mut self, node: usize, replica: &Replica<u64>) {
-        let now_ms = self.members[node].local(self.now) / MILLISECOND;
+        let now_ms = replica.now;
         let process = self.members[node].running_mut();
         if !self.plan.drains || !replica.is_leader() {
             process.drain.removals = None;
             return;
         }
         let witness = process.drain.removals.get_or_insert_default();
-        for member in process.drain.departures.lock().iter() {
+        let departing = process.drain.departures.lock().clone();
+        for member in &departing {
             witness.asked_at.entry(*member).or_insert(now_ms);
         }
         for &member in &witness.members {
@@ -91,7 +93,7 @@ impl World {
             // The tick of the turn that removes a member adds up to one heartbeat interval to its silence.
             let next_tick = self.plan.settings.heartbeat_ticks;
             if replica.node().contact(member).is_some_and(|contact| contact.silent + next_tick >= SILENT_MS) {
-                witness.silent.insert(member);
+                witness.silent_until.insert(member, now_ms + self.plan.limits.disk_stall_ms + 2 * u64::from(next_tick));
             }
             if replica.membership().member(member).is_some() {
                 continue;
@@ -105,9 +107,12 @@ impl World {
             {
                 self.counts.removals_after_timeout += 1;
             } else {
-                assert!(witness.silent.contains(&member), "{node} removes member {member} before its drain has ended");
+                let was_silent = witness.silent_until.get(&member).is_some_and(|until| now_ms <= *until);
+                assert!(was_silent, "{node} removes member {member} before its drain has ended");
             }
         }
+        witness.asked_at.retain(|member, _| departing.contains(member));
+        witness.drained.retain(|member| departing.contains(member));
         witness.members = replica.membership().members.iter().map(|member| member.number).collect();
     }
 }
