@@ -62,8 +62,7 @@ pub(crate) struct Maintenance {
     pub(super) hint: MaintenanceTask,
     pub(super) merge: MaintenanceTask,
     pub(super) retiring: bool,
-    /// The disk is in its headroom, or it is full and keys are being deleted. Only the tail of the log is kept, so that
-    /// merges can free the rest.
+    /// Only the tail of the log is kept, so that merges can free the rest; see `Space::shortens_log`.
     pub(super) reclaiming_space: bool,
     pub(super) check_at: u64,
     /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone

@@ -123,9 +123,10 @@ impl Space {
         self.is_own_disk_full || self.own.is_in_headroom()
     }
 
-    /// Whether only the tail of the log is kept, so that merges can free the rest.
+    /// Whether only the tail of the log is kept, so that merges can free the rest. A full disk has used up its headroom
+    /// whatever it measures, because the space of a missing reserve counts as free.
     pub(super) fn shortens_log(&self, has_deletes: bool) -> bool {
-        self.own.is_in_headroom() || (self.is_own_disk_full && has_deletes)
+        self.own.is_in_headroom() || (self.is_own_disk_full && (has_deletes || self.own.headroom > 0))
     }
 
     /// Whether a segment with deletes is sealed before its end. In the headroom that costs a regular segment, so the

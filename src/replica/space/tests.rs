@@ -54,10 +54,10 @@ fn each_shortage_has_its_consequences() {
             "accounting no-producers disk-shares hold pace orphans merge log history",
         ),
         (Space { merges_lack_room: true, ..AMPLE }, "seal history"),
-        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge seal history"),
+        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge log seal history"),
         (
             Space { is_own_disk_full: true, leads_full_voter: true, ..AMPLE },
-            "accounting only-removals no-producers small orphans merge seal history",
+            "accounting only-removals no-producers small orphans merge log seal history",
         ),
         (Space { leads_full_voter: true, ..AMPLE }, ""),
         (Space { is_obstructed: true, ..AMPLE }, "small orphans"),
@@ -78,6 +78,7 @@ fn each_shortage_has_its_consequences() {
 #[test]
 fn deletes_and_idle_merges_matter_only_in_a_shortage() {
     assert!(!AMPLE.shortens_log(true) && !AMPLE.seals_early(true));
-    assert!(Space { is_own_disk_full: true, ..AMPLE }.shortens_log(true));
+    let without_headroom = Space { own: DiskLevel { free: 0, headroom: 0 }, is_own_disk_full: true, ..AMPLE };
+    assert!(without_headroom.shortens_log(true) && !without_headroom.shortens_log(false));
     assert!(Space { own: disk(39), ..AMPLE }.seals_early(true));
 }
