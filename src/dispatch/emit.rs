@@ -53,7 +53,7 @@ impl<'a> Emitter<'a> {
 
     fn holds_pieces_too_long(&self) -> bool {
         // Each piece may keep a file.
-        let allowed = if self.pipeline.node.shared.stall_limits().lacks_space { 0 } else { HELD_PIECES_MAX };
+        let allowed = if self.pipeline.node.shared.stall_limits().must_unpin_files { 0 } else { HELD_PIECES_MAX };
         self.waiting_heads.iter().any(|(_, since, head)| {
             since.elapsed() > PIECES_HOLD_MAX
                 && head.keeps_replaced_pieces(allowed, self.values.store.history().oldest())

@@ -38,10 +38,10 @@ const UNREAD_REPLIES: &str = "too many replies are waiting for clients that do n
 pub(crate) enum Scope {
     /// Always. If another node leads, the reply names it, and the client reconnects there.
     Redirected,
-    /// While this node serves. During a drain they wait, and may be forwarded afterwards.
+    /// While this node serves. During a handover they wait, and may be forwarded afterwards.
     Forwardable,
     /// Only in this term (in any term if it is 0). They come from another node, which will resend them, so they do not
-    /// wait for a drain.
+    /// wait for a handover.
     Forwarded(u64),
 }
 

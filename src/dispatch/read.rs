@@ -148,7 +148,7 @@ pub(super) fn run(
         let slot = pipeline.replies.reserve_slot();
         return emit(pipeline, slot, reader, pending, [(first, reply)].into_iter());
     }
-    // PUBLISH must be admitted, so that a drain waits for its messages.
+    // PUBLISH must be admitted, so that a handover waits for its messages.
     if let Some(term) = leased_term(pipeline.scope, attached)
         && !first.has(PUBLISH)
     {
@@ -167,7 +167,7 @@ pub(super) fn run(
     let has_waited_in_vain = follows_writes && pipeline.since.is_none() && pipeline.has_failed();
     let waited_ms =
         if has_waited_in_vain { u32::try_from(pending.arrived.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
-    // A drain must not complete before the messages are sent, so PUBLISH holds in-flight memory beyond the
+    // A handover must not complete before the messages are sent, so PUBLISH holds in-flight memory beyond the
     // confirmation.
     let kept = if first.has(PUBLISH) { REQUEST_OVERHEAD } else { 0 };
     let ticket = match pipeline.admit(REQUEST_OVERHEAD + kept, false, first.timeout_ms.saturating_sub(waited_ms))? {

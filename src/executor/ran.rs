@@ -33,8 +33,8 @@ pub(super) fn run_job<J: Job>(
         }
         return Err(Stop::Abort(abort.fault.clone()));
     }
-    let is_space_short = shared.space.rules().needs_accounting;
-    if is_space_short {
+    let needs_accounting = shared.space.rules().needs_accounting;
+    if needs_accounting {
         overlay.open_balance();
     }
     overlay.allows_optional_writes = *retry < Retry::WithoutOptionalWrites;
@@ -56,7 +56,7 @@ pub(super) fn run_job<J: Job>(
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }
-    if is_space_short && matches!(result, Ok(_) | Err(Stop::Error(_))) {
+    if needs_accounting && matches!(result, Ok(_) | Err(Stop::Error(_))) {
         let source = job.numbered().map_or(0, |request| request.id().source);
         overlay.close_balance(&shared.space.senders, ConnectionId { source, number: job.connection() })?;
     }

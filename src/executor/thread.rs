@@ -76,7 +76,7 @@ impl ExecutorThread {
             if is_awaited && !(wait.is_zero() && core.scheduler.has_turns()) {
                 gate.end_run(executor);
             }
-            // A drain must not complete while messages are still to be published.
+            // A handover must not complete while messages are still to be published.
             if core.scheduler.owes_messages() != owes_messages {
                 owes_messages = core.scheduler.owes_messages();
                 if owes_messages {

@@ -98,7 +98,7 @@ impl Forwarder {
         }
     }
 
-    /// Sends the end markers, after the Raft thread has drained and stepped down from `term`. Never blocks.
+    /// Sends the end markers, after the Raft thread has quiesced and stepped down from `term`. Never blocks.
     pub(crate) fn end_term(&self, term: u64) {
         self.server.end_term(term);
         let channels = Arc::clone(&self.node.shared.channels);

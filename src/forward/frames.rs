@@ -63,7 +63,7 @@ pub(super) enum FrameKind {
     Message,
     /// From the leader: it has dropped a message.
     Lost,
-    /// From a leader that has drained and stepped down: its term, and the last batch that it had read (u64 each).
+    /// From a leader that has quiesced and stepped down: its term, and the last batch that it had read (u64 each).
     EndMarker,
     /// Either side, once: the URL of its etcd API, or nothing if it has none.
     EtcdUrl,

@@ -122,7 +122,7 @@ impl ForwardServer {
         of_link.map(|(_, (replies, _))| Arc::clone(replies)).collect()
     }
 
-    /// Sends the end marker on all links. This node has drained and stepped down from `term`: all its messages are in
+    /// Sends the end marker on all links. This node has quiesced and stepped down from `term`: all its messages are in
     /// the outboxes, and it runs no further batch of that term.
     pub(super) fn end_term(&self, term: u64) {
         for link in self.links.lock().values() {

@@ -249,7 +249,7 @@ impl Outbound {
     }
 }
 
-/// What a voter sends once it has drained and stepped down.
+/// What a voter sends once it has quiesced and stepped down.
 #[derive(Clone, Copy)]
 struct EndMarker {
     term: u64,

@@ -1,7 +1,7 @@
 //! One turn of the Raft thread, without the thread. The server and the simulator both run it.
 //!
 //! A turn gives the [`Replica`] its inputs, flushes it, publishes its state, and hands the resulting work to the host.
-//! No other code changes the replica or publishes its state, so the order of these steps stands only here.
+//! Nothing else in the server changes the replica or publishes its state, so this order stands only here.
 
 use crate::replica::Replica;
 use crate::replica::actions::Actions;

@@ -112,8 +112,8 @@ impl SharedState {
     }
 
     pub(crate) fn stall_limits(&self) -> StallLimits {
-        let lacks_space = self.space.rules().needs_accounting;
-        StallLimits { stall_time: self.limits.stall_time, pause_time: self.limits.pause_time, lacks_space }
+        let must_unpin_files = self.space.rules().needs_accounting;
+        StallLimits { stall_time: self.limits.stall_time, pause_time: self.limits.pause_time, must_unpin_files }
     }
 
     /// Returns the memory for the part of large replies that `output` does not take.

@@ -1,4 +1,4 @@
-//! Tests of a replica with admission control: the hold queue, the drain, expiry on access, and records bound to an
+//! Tests of a replica with admission control: the hold queue, quiescing, expiry on access, and records bound to an
 //! index or a term.
 
 use crate::raft::{Envelope, Message, NodeId, Settings};
@@ -455,7 +455,7 @@ fn long_work_puts_off_the_timeouts_of_held_and_patient_writes() {
     assert_eq!(leader.outcomes.len(), 2);
 }
 
-// ---- the drain ----
+// ---- quiescing ----
 
 #[test]
 fn a_transfer_waits_for_the_requests_in_flight() {
@@ -481,7 +481,7 @@ fn a_transfer_waits_for_the_requests_in_flight() {
 }
 
 #[test]
-fn a_drain_ends_after_600_ms_however_often_the_command_is_repeated() {
+fn quiescing_ends_after_600_ms_however_often_the_command_is_repeated() {
     let mut leader = TestLeader::new(3, Limits::default());
     leader.request_transfer();
     for _ in 0..6 {
@@ -491,7 +491,7 @@ fn a_drain_ends_after_600_ms_however_often_the_command_is_repeated() {
     }
     assert_eq!(leader.successors, [SECOND]);
     leader.lose_election();
-    assert_eq!(leader.replica().take_handover(), None, "the drain was not complete");
+    assert_eq!(leader.replica().take_handover(), None, "a request was still in flight");
 }
 
 #[test]
@@ -503,7 +503,7 @@ fn a_failed_transfer_reopens_admission() {
     assert_eq!(leader.replica().admission(), AdmissionState::Open);
     leader.write(&[Operation::Set { key: b"k", value: b"v" }]);
     leader.lose_election();
-    assert_eq!(leader.replica().take_handover(), None, "requests were admitted after the drain");
+    assert_eq!(leader.replica().take_handover(), None, "requests were admitted after it had quiesced");
 }
 
 #[test]
@@ -540,7 +540,7 @@ fn a_stopping_leader_without_a_successor_stays_closed_and_gives_up() {
 }
 
 #[test]
-fn a_sole_voter_stops_when_it_has_drained_and_saved_its_clock_and_a_follower_immediately() {
+fn a_sole_voter_stops_when_it_has_quiesced_and_saved_its_clock_and_a_follower_immediately() {
     for has_ttl in [false, true] {
         let mut leader = TestLeader::new(1, Limits::default());
         leader.write(&[Operation::SetWithLife { key: b"k", value: b"v", life: if has_ttl { 1 << 40 } else { 0 } }]);

@@ -23,7 +23,7 @@ pub(crate) struct StallLimits {
     /// The additional time of a client that may pause.
     pub(crate) pause_time: Duration,
     /// Disk space is short, so no reply may pin files through a pause.
-    pub(crate) lacks_space: bool,
+    pub(crate) must_unpin_files: bool,
 }
 
 /// A connection with unsent replies.

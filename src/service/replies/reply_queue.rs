@@ -372,10 +372,12 @@ impl ReplyQueue {
     }
 
     /// Whether the client may pause beyond the stall timeout, because it holds nothing that others need.
-    fn may_pause(self: &Arc<Self>, lacks_space: bool) -> bool {
+    fn may_pause(self: &Arc<Self>, must_unpin_files: bool) -> bool {
         let ClientMemory { output, in_flight, .. } = &self.outlet.memory;
         let holds_scarce = |slots: &mut ReplySlots| {
-            output.is_above(2) || (slots.cost() > 0 && in_flight.is_scarce()) || (slots.is_streaming() && lacks_space)
+            output.is_above(2)
+                || (slots.cost() > 0 && in_flight.is_scarce())
+                || (slots.is_streaming() && must_unpin_files)
         };
         self.sink.may_pause() && !memory::is_short() && !self.with(holds_scarce)
     }
@@ -674,7 +676,8 @@ impl BlockedClient for ReplyQueue {
             && stalled >= limits.stall_time
             && !self.is_plain_subscriber()
             && !self.is_link_congested()
-            && (stalled >= limits.stall_time.saturating_add(limits.pause_time) || !self.may_pause(limits.lacks_space))
+            && (stalled >= limits.stall_time.saturating_add(limits.pause_time)
+                || !self.may_pause(limits.must_unpin_files))
         {
             self.evict(format_args!("the client read none of its replies for {stalled:.1?}"));
         }
