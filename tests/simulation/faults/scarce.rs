@@ -1,7 +1,7 @@
 //! A backlog fills the disks or the index of a healthy cluster. A consumer must be able to delete all of it, and then
 //! the producer must be accepted again, although nobody adds space.
 
-use crate::simulation::plan::ScarcityPlan;
+use crate::simulation::plan::{SECOND, ScarcityPlan};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
@@ -39,4 +39,15 @@ pub(crate) fn expect_producer(world: &mut World) {
     world.backlog.mode = BacklogMode::Producing;
     wait_for(world, "with free space accepts no producer", |world| world.backlog.written > sent);
     world.backlog.mode = BacklogMode::Mixed;
+}
+
+/// The small memory of a voter that stays away limits the others for a minute. Lets that time pass without clients.
+pub(crate) fn outlast_absent_voters(world: &mut World, isolated: u64) {
+    let has_small_memory = world.plan.scarcity.is_some_and(|plan| plan.index_bytes.is_some());
+    let may_miss_voter = isolated != 0 || world.members.iter().any(|member| member.gone || member.is_corrupt());
+    if has_small_memory && may_miss_voter {
+        world.quiet = true;
+        world.run_until(world.now + 60 * SECOND);
+        world.quiet = false;
+    }
 }

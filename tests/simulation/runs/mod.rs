@@ -22,7 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
 use crate::simulation::faults::full::endure_full_disks;
-use crate::simulation::faults::scarce::{endure_backlog, expect_producer};
+use crate::simulation::faults::scarce::{endure_backlog, expect_producer, outlast_absent_voters};
 use crate::simulation::oracles::time::all_have_expired;
 use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, Time};
 use crate::simulation::runs::counts::Counts;
@@ -111,16 +111,13 @@ fn play(world: &mut World) -> RunReport {
     world.run_until(world.plan.time);
     let isolated = choose_isolated(world);
     world.heal(|node| isolated >> node & 1 == 1);
+    outlast_absent_voters(world, isolated);
     let mark = world.oracle.operations.len();
     let served_after = wait_for(world, "serves nothing", |world| {
         world.oracle.operations[mark..].iter().any(|operation| operation.committed)
     });
     world.quiet = true;
-    if let Some(scarcity) = world.plan.scarcity {
-        // The small memory of a voter that stays away limits the others for a minute.
-        if scarcity.index_bytes.is_some() && (isolated != 0 || world.members.iter().any(|member| member.gone)) {
-            world.run_until(world.now + 60_000 * MILLISECOND);
-        }
+    if world.plan.scarcity.is_some() {
         expect_producer(world);
     }
     let agreed_after = wait_for(world, "does not agree", |world| agree(world, isolated));
