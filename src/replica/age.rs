@@ -34,7 +34,7 @@ pub(crate) struct StateAge {
     pub(crate) now: u64,
     /// On the leader: the latest timestamp of each follower.
     stamps: BTreeMap<NodeId, u64>,
-    /// On a follower: a commit index that is not applied yet, and the timestamp that the leader echoed with it.
+    /// A commit index that is not applied yet, and a time by which no later entry was committed.
     pending: Option<(u64, u64)>,
     /// The last time at which the state is known to have been up to date; 0 if there is none.
     pub(crate) fresh_at: u64,

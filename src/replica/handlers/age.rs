@@ -28,7 +28,9 @@ impl<C: Clone> Replica<C> {
             // This value is used once the node can no longer tell that it leads: another leader may have committed
             // entries since.
             let led_at = self.contact.led_at(self.age.now).min(self.age.now.saturating_sub(self.configured_timeout()));
-            self.age.fresh_at = self.age.fresh_at.max(led_at);
+            // As on a follower, the time counts only once the entries that were committed by then are applied.
+            self.age.record_echo(self.node.commit(), self.age.fresh_at.max(led_at));
+            self.age.fresh_at(self.applier.applied());
             if self.age.now < self.unrivalled_until() {
                 return LEADS | self.unrivalled_until();
             }
