@@ -205,3 +205,18 @@ fn on_a_low_disk_the_oldest_elements_of_a_large_orphan_go_first() {
     alone.pass(500);
     assert_eq!(alone.replica.applier.store().orphaned_elements(), 0);
 }
+
+#[test]
+fn a_full_disk_that_measures_more_than_its_headroom_gives_up_its_retained_log() {
+    let mut alone = upgraded(Limits { retain_log_bytes: u64::MAX, ..Limits::default() });
+    alone.set_disk_space(AMPLE, AMPLE);
+    for _ in 0..10 {
+        assert!(alone.admits(noted(Producing, b"k", 900_000)));
+    }
+    alone.disk.set_free_bytes(Some(0));
+    for _ in 0..3 {
+        alone.admits(noted(Producing, b"k", 900_000));
+    }
+    alone.pass(5_000);
+    assert!(alone.admits(noted(Producing, b"k", 900_000)));
+}

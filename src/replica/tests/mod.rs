@@ -575,3 +575,19 @@ fn an_early_read_counts_only_in_the_term_of_its_lookup() {
     let outcomes: Vec<&Outcome> = replies.iter().map(|reply| &reply.outcome).collect();
     assert!(matches!(outcomes[..], [Outcome::Busy(_), Outcome::Proceed, Outcome::Busy(_)]), "{outcomes:?}");
 }
+
+#[test]
+fn a_leader_is_fresh_only_as_far_as_it_has_applied() {
+    let mut alone = Alone::new(Limits::default());
+    alone.lead();
+    let mut records = Vec::new();
+    encode_operation(&mut records, &Operation::Set { key: b"k", value: b"" });
+    alone.request(vec![Request::Write { slot: 0 }], records);
+    alone.replica.set_clock(60_000);
+    for (apply_turn, is_fresh) in [(0, false), (1, true)] {
+        alone.replica.limits.apply_turn = apply_turn;
+        alone.pass(10);
+        alone.replica.fresh_at();
+        assert_eq!(alone.replica.age.fresh_at > 0, is_fresh);
+    }
+}
