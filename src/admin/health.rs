@@ -169,6 +169,7 @@ pub(crate) fn own_health(status: &StatusView) -> NodeStats {
     let position = status.position.latest();
     let turn = status.metrics.raft_turn.elapsed();
     NodeStats {
+        leads: position.role == Some(RoleName::Leader),
         live: position.able && position.role != Some(RoleName::Learner) && turn.is_some_and(|turn| turn < STUCK_AFTER),
         ready: CHECKS.iter().all(|(_, check)| check(status).is_none()),
         short_of_room: position.no_room.is_some(),

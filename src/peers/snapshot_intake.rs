@@ -33,6 +33,14 @@ pub(crate) enum ClaimError {
     Refused(String),
 }
 
+/// A snapshot that did not fit on this node's disk.
+#[derive(Clone, Debug)]
+pub(crate) struct RoomShortage {
+    pub(crate) snapshot: Begin,
+    /// The storage's error message.
+    pub(crate) reason: String,
+}
+
 /// The snapshot being received, if there is one.
 #[derive(Default)]
 pub(crate) struct SnapshotIntake {
@@ -46,6 +54,8 @@ struct IntakeState {
     current: Option<(Begin, Arc<Stream>)>,
     /// An interrupted transfer, and when it was interrupted.
     interrupted: Option<(PartialSnapshot, Instant)>,
+    /// Kept until another transfer starts.
+    shortage: Option<RoomShortage>,
 }
 
 impl SnapshotIntake {
@@ -96,12 +106,27 @@ impl SnapshotIntake {
         }
         // The other snapshot's files have been removed by now, which may have freed enough disk space.
         match make() {
-            Ok(writer) => Ok(PartialSnapshot { from, begin, writer, bytes: 0, begun: Instant::now() }),
+            Ok(writer) => {
+                self.state.lock().shortage = None;
+                Ok(PartialSnapshot { from, begin, writer, bytes: 0, begun: Instant::now() })
+            }
             Err(reason) => {
                 self.release(None);
                 Err(ClaimError::Refused(reason))
             }
         }
+    }
+
+    /// Records that the current snapshot does not fit. The caller holds the claim.
+    pub(crate) fn record_shortage(&self, reason: &str) {
+        let mut state = self.state.lock();
+        if let Some((snapshot, _)) = state.current {
+            state.shortage = Some(RoomShortage { snapshot, reason: reason.to_owned() });
+        }
+    }
+
+    pub(crate) fn shortage(&self) -> Option<RoomShortage> {
+        self.state.lock().shortage.clone()
     }
 
     /// Whether a snapshot is being received or installed.

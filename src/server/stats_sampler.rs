@@ -4,7 +4,6 @@ use crate::admin::health::own_health;
 use crate::admin::problems::Problems;
 use crate::admin::status::StatusView;
 use crate::peers::wire::node_stats::{NodeStats, TROUBLE_MAX};
-use crate::raft::RoleName;
 use crate::runtime::metrics::HistogramSnapshot;
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -50,7 +49,6 @@ impl StatsSampler {
         };
         let store = status.member.get().map(|member| &member.store);
         let stats = NodeStats {
-            leads: position.role == Some(RoleName::Leader),
             damaged: position.damage.is_some(),
             differs: position.state_hash_alarm.is_some(),
             keys: store.map_or(0, |store| store.keys_of_all_databases()),

@@ -1,10 +1,12 @@
 //! The thread that measures this node, exchanges stats with the other members, and publishes the replica's
 //! [`Surroundings`](crate::replica::surroundings::Surroundings). It reports once per second. While the disks are near
 //! their headroom, it measures and reports their space more often, because that space decides which writes are
-//! admitted.
+//! admitted. A change of this node's health or links is reported at once, because it changes how many voters may fail.
 //!
 //! The memory has a thread of its own (`memory_monitor.rs`), which a hanging file system cannot stop.
 
+use crate::admin::health::own_health;
+use crate::admin::links::linked_members;
 use crate::admin::node_stats::StatsBoard;
 use crate::admin::problems::Problems;
 use crate::admin::problems::journal::ProblemJournal;
@@ -13,6 +15,7 @@ use crate::error::Result;
 use crate::peers::Peers;
 use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
 use crate::protocols::etcd::compact_revision;
+use crate::raft::NodeId;
 use crate::replica::headroom::DiskSpace;
 use crate::replica::resources::{ClusterResources, DiskRoom, VoterResources};
 use crate::replica::surroundings::PublishedSurroundings;
@@ -32,6 +35,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Free space is measured again before a disk that writes this fast can have reached its headroom.
 const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
 const SPACE_INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// How often this node's health and links are compared with its last stats.
+const HEALTH_INTERVAL: Duration = Duration::from_millis(100);
 
 struct Vitals {
     status: Arc<StatusView>,
@@ -76,11 +81,11 @@ impl Vitals {
             self.expire_bans();
             self.measure_disk();
             let problems = self.status.problems();
-            self.status.advance_trends(&problems);
             self.report_problems(&problems);
             self.sample_stats(&problems);
             self.send_stats();
             self.board.record_second();
+            self.status.advance_trends(&problems);
             self.publish_eviction();
             next = (next + INTERVAL).max(Instant::now());
             if is_member {
@@ -105,7 +110,7 @@ impl Vitals {
             self.publish_history_positions();
             let pause = self.space_interval();
             let left = end.saturating_duration_since(Instant::now());
-            std::thread::sleep(pause.min(left));
+            self.watch_health_for(pause.min(left));
             if left <= pause {
                 return;
             }
@@ -115,6 +120,32 @@ impl Vitals {
                 self.send_stats();
             }
         }
+    }
+
+    fn watch_health_for(&mut self, time: Duration) {
+        let end = Instant::now() + time;
+        while let Some(left) = end.checked_duration_since(Instant::now()) {
+            self.send_changed_health();
+            std::thread::sleep(left.min(HEALTH_INTERVAL));
+        }
+    }
+
+    fn send_changed_health(&mut self) {
+        let health = own_health(&self.status);
+        let links = self.links();
+        let state = |stats: &NodeStats| (stats.leads, stats.live, stats.ready, stats.short_of_room, stats.term);
+        if state(&health) == state(&self.stats) && links == self.extras.links {
+            return;
+        }
+        let NodeStats { leads, live, ready, short_of_room, term, applied, .. } = health;
+        self.stats = NodeStats { leads, live, ready, short_of_room, term, applied, ..self.stats.clone() };
+        self.extras.links = links;
+        self.send_stats();
+    }
+
+    fn links(&self) -> Option<Vec<NodeId>> {
+        let member = self.status.member.get()?;
+        Some(linked_members(&member.peers, &self.status.position.latest()))
     }
 
     fn space_interval(&self) -> Duration {
@@ -147,6 +178,7 @@ impl Vitals {
             index_capacity: self.surroundings.latest().own_index_capacity,
             critical: Some(problems.critical().map(str::to_owned).collect()),
             unix_ms: None,
+            links: self.links(),
         };
     }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// A reading of a wall clock counts for this long, so that the clock of a dead leader still helps its successor.
 const READING_AGE_MAX_MS: u64 = 60_000;
 
-/// The stats that a peer last sent.
+/// The stats that a node last sent.
 #[derive(Clone, Debug)]
 pub(crate) struct ReceivedStats {
     pub(crate) stats: Arc<NodeStats>,
@@ -37,7 +37,7 @@ pub(crate) struct PeerStats {
     /// The epoch of [`NodeStats::sent`].
     started: Duration,
     /// This node's newest stats.
-    own: Mutex<Option<(NodeStats, StatsExtras)>>,
+    own: Mutex<Option<ReceivedStats>>,
     /// The wall clock of each peer, and the [`machine_time`] of the reading.
     clocks: Mutex<BTreeMap<NodeId, (ClockReading, u64)>>,
     received: Mutex<BTreeMap<NodeId, ReceivedStats>>,
@@ -102,7 +102,13 @@ impl PeerStats {
     }
 
     pub(crate) fn set_own(&self, stats: &NodeStats, extras: &StatsExtras) {
-        *self.own.lock() = Some((stats.clone(), extras.clone()));
+        let stats = Arc::new(stats.clone());
+        let extras = Arc::new(extras.clone());
+        *self.own.lock() = Some(ReceivedStats { stats, at: Instant::now(), round_trip: None, extras });
+    }
+
+    pub(crate) fn own(&self) -> Option<ReceivedStats> {
+        self.own.lock().clone()
     }
 
     pub(crate) fn take_round_trips(&self) -> BTreeMap<NodeId, Duration> {
@@ -115,7 +121,9 @@ impl PeerStats {
 
     /// Returns this node's stats, with the timestamps and the echo for sending them to `peer` now.
     pub(crate) fn stamped_for(&self, peer: NodeId) -> Option<(NodeStats, StatsExtras)> {
-        let (stats, extras) = self.own.lock().clone()?;
+        let own = self.own()?;
+        let stats = NodeStats::clone(&own.stats);
+        let extras = StatsExtras::clone(&own.extras);
         let echo = self.of(peer).map(|received| (received.stats.sent, received.at.elapsed().as_micros() as u64));
         Some((NodeStats { sent: self.now(), echo, ..stats }, StatsExtras { unix_ms: Some(unix_ms()), ..extras }))
     }

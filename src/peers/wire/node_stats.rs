@@ -25,6 +25,7 @@
 //! | 7 | the numbers of the members that the sender asks to drain, in 4 bytes each; absent if there are none |
 //! | 8 | empty; present while the sender must be drained before its removal; absent up to 0.3.0 |
 //! | 9 | when this was sent, in milliseconds of Unix time by the sender's clock, in 8 bytes; absent up to 0.3.0 |
+//! | 10 | the numbers of the members with which the sender is linked both ways, in 4 bytes each; absent up to 0.4.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -48,6 +49,7 @@ const MEMORY_BYTES: u16 = 6;
 const DEPARTING: u16 = 7;
 const NEEDS_DRAIN: u16 = 8;
 const UNIX_MS: u16 = 9;
+const LINKS: u16 = 10;
 /// No clock shows a later time, and sums of such times cannot overflow.
 const UNIX_MS_MAX: u64 = 1 << 48;
 
@@ -68,6 +70,8 @@ pub(crate) struct StatsExtras {
     pub(crate) needs_drain: bool,
     /// The node's wall clock when it sent the stats.
     pub(crate) unix_ms: Option<u64>,
+    /// The members with which the node is linked both ways; `None` if its release does not report links.
+    pub(crate) links: Option<Vec<NodeId>>,
 }
 
 /// What a node reports about itself.
@@ -200,12 +204,10 @@ impl NodeStats {
                 }
                 INDEX_CAPACITY => extras.index_capacity = Some(item.u64()?),
                 MEMORY_BYTES => extras.memory_bytes = Some(item.u64()?),
-                DEPARTING => {
-                    let (numbers, _) = item.rest().as_chunks();
-                    extras.departing = numbers.iter().map(|bytes| NodeId(u32::from_le_bytes(*bytes))).collect();
-                }
+                DEPARTING => extras.departing = decode_members(item.rest()),
                 NEEDS_DRAIN => extras.needs_drain = true,
                 UNIX_MS => extras.unix_ms = Some(item.u64()?.min(UNIX_MS_MAX)),
+                LINKS => extras.links = Some(decode_members(item.rest())),
                 _ => {}
             }
             Ok(())
@@ -231,8 +233,7 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
             put_item(head, MEMORY_BYTES, &bytes.to_le_bytes());
         }
         if !extras.departing.is_empty() {
-            let numbers: Vec<u8> = extras.departing.iter().flat_map(|member| member.0.to_le_bytes()).collect();
-            put_item(head, DEPARTING, &numbers);
+            put_item(head, DEPARTING, &encode_members(&extras.departing));
         }
         if extras.needs_drain {
             put_item(head, NEEDS_DRAIN, &[]);
@@ -240,8 +241,20 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         if let Some(unix_ms) = extras.unix_ms {
             put_item(head, UNIX_MS, &unix_ms.to_le_bytes());
         }
+        if let Some(links) = &extras.links {
+            put_item(head, LINKS, &encode_members(links));
+        }
     };
     frame::write(out, head, |_| Ok(()))
+}
+
+fn encode_members(members: &[NodeId]) -> Vec<u8> {
+    members.iter().flat_map(|member| member.0.to_le_bytes()).collect()
+}
+
+fn decode_members(bytes: &[u8]) -> Vec<NodeId> {
+    let (numbers, _) = bytes.as_chunks();
+    numbers.iter().map(|number| NodeId(u32::from_le_bytes(*number))).collect()
 }
 
 /// Returns the extras, if this is a frame of node stats.
