@@ -1,11 +1,13 @@
 //! The members and join requests in STATUS, each with a short description. The leader reports what it observes itself.
 //! Other nodes rely on the node stats that each member sends once per second.
+//! The margin comes from the latest stats, on every node.
 
+use crate::admin::margin::{Impairment, LeaderProgress, Margin, VoterReport, voter_health};
 use crate::peers::Peers;
 use crate::raft::{NodeId, RoleName};
 use crate::replica::controller::{AutoJoinList, JoinMode, JoinRequest, MemberHealth, Quorum, SupportedLevels};
 use crate::replica::position::Position;
-use crate::storage::files::membership::{LEVEL_MAX, Member, Membership, Plan, Role};
+use crate::storage::files::membership::{LEVEL_MAX, Member, Membership, MembershipEntry, Plan, Role};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +18,9 @@ const SILENT_AFTER: Duration = Duration::from_secs(3);
 
 /// The membership, and this node's contact with each member.
 pub(super) struct Members<'a> {
+    peers: &'a Peers,
+    uptime: Duration,
+    progress: LeaderProgress,
     eligible: Arc<AutoJoinList>,
     position: &'a Position,
     membership: &'a Membership,
@@ -25,8 +30,14 @@ pub(super) struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    /// Returns `None` until this node has opened its log. `uptime` is the age of this process.
-    pub(super) fn new(peers: &Peers, uptime: Duration, position: &'a Position) -> Option<Members<'a>> {
+    /// Returns `None` until this node has opened its log. `uptime` is the age of this process, and the clock of
+    /// `progress`.
+    pub(super) fn new(
+        peers: &'a Peers,
+        uptime: Duration,
+        progress: LeaderProgress,
+        position: &'a Position,
+    ) -> Option<Members<'a>> {
         let membership = &position.members.as_ref()?.membership;
         let leads = position.role == Some(RoleName::Leader) && !position.outlook.contacts.is_empty();
         let contacts = if leads {
@@ -40,6 +51,9 @@ impl<'a> Members<'a> {
             numbers.map(|number| (number, reported_health(peers, uptime, position, number))).collect()
         };
         Some(Members {
+            peers,
+            uptime,
+            progress,
             eligible: peers.eligible(),
             position,
             membership,
@@ -59,21 +73,57 @@ impl<'a> Members<'a> {
         Quorum { voters: voters().count(), live: voters().filter(|voter| self.contact(voter.number).live).count() }
     }
 
+    pub(super) fn margin(&self) -> Margin {
+        let voters = voters(self.position.members.as_ref());
+        let reports: Vec<VoterReport> = voters.into_iter().map(|voter| self.report(voter)).collect();
+        Margin::of(&reports)
+    }
+
+    fn report(&self, node: NodeId) -> VoterReport {
+        let heard = self.peers.stats_of_member(node).filter(|heard| heard.at.elapsed() < SILENT_AFTER);
+        let health = if !is_connected(self.peers, node) {
+            Err(Impairment::Disconnected)
+        } else if let Some(heard) = &heard {
+            voter_health(&heard.stats, self.position.term, self.target_index(heard.at.elapsed()))
+        } else {
+            Err(Impairment::Silent)
+        };
+        let links = heard.and_then(|heard| heard.extras.links.clone());
+        VoterReport { node, is_live: self.contact(node).live, health, links }
+    }
+
+    /// Returns the index that stats of this age must show. No voter counts without a leader, or while voters change.
+    fn target_index(&self, age: Duration) -> Option<u64> {
+        let is_settled = self.position.leader.is_some() && !are_voters_changing(self.position);
+        is_settled.then(|| self.progress.target_index(self.uptime.saturating_sub(age)))
+    }
+
     /// Returns the `quorum` field of STATUS.
     pub(super) fn quorum_json(&self) -> Value {
         let quorum = self.quorum();
         let Quorum { voters, live } = quorum;
         let needed = quorum.needed();
-        let text = if !quorum.decides() {
-            "nothing can be written".to_owned()
-        } else if quorum.may_fail() == 0 {
-            "none may fail".to_owned()
-        } else {
-            format!("{} may fail", quorum.may_fail())
+        let margin = self.margin();
+        let text = match margin.spare {
+            ..0 => "nothing can be written".to_owned(),
+            0 => "none may fail".to_owned(),
+            spare => format!("{spare} may fail"),
         };
         let text =
             format!("{voters} voter{}, {live} live, {needed} needed: {text}", if voters == 1 { "" } else { "s" });
-        json!({ "voters": voters, "live": live, "needed": needed, "text": text })
+        let id_of = |node| self.peers.id_of(node);
+        let describe = |(node, impairment): &(NodeId, Impairment)| {
+            let reason = impairment.describe(id_of);
+            json!({ "number": node.0, "id": id_of(*node), "reason": reason })
+        };
+        json!({
+            "voters": voters,
+            "live": live,
+            "needed": needed,
+            "margin": margin.spare,
+            "uncounted": margin.uncounted.iter().map(describe).collect::<Value>(),
+            "text": text,
+        })
     }
 
     /// Returns the `members` field of STATUS.
@@ -167,6 +217,16 @@ impl<'a> Members<'a> {
             _ => format!("asks to replace member {number}: apexkv-client member replace {id}"),
         }
     }
+}
+
+pub(super) fn voters(entry: Option<&MembershipEntry>) -> Vec<NodeId> {
+    let members = entry.iter().flat_map(|entry| &entry.membership.members);
+    members.filter(|member| member.role == Role::Voter).map(|member| member.number).collect()
+}
+
+/// Until a change of the voters is committed, a failure may bring the former voters back.
+pub(super) fn are_voters_changing(position: &Position) -> bool {
+    voters(position.members.as_ref()) != voters(position.committed_members.as_ref())
 }
 
 /// A link closes as soon as a process dies, whereas a new leader initially assumes that every member is live.

@@ -4,7 +4,7 @@
 use crate::admin::node_stats::{MemberStats, StatsBoard};
 use crate::admin::prometheus::{MetricsText, label};
 use crate::admin::status::{ClusterHandles, StatusView};
-use crate::raft::{RoleName, quorum};
+use crate::raft::RoleName;
 use crate::replica::position::Position;
 use crate::runtime::clocks::wall_clock_offset;
 use crate::runtime::log_output;
@@ -38,6 +38,10 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
+        // A node that does not know the members yet sees no majority.
+        let spare = status.members(&position).map_or(-1, |members| members.margin().spare);
+        let help = "How many voters may fail. Below 0, no majority is live, and the cluster is unavailable.";
+        text.gauge("cluster_quorum_margin", help, spare as f64);
         add_watches(&mut text, &member.watches);
         let help = "How much later than configured an election may begin, because nodes run late or links are slow.";
         text.gauge("election_delay_seconds", help, member.shared.time.election_delay().as_secs_f64());
@@ -104,9 +108,6 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     let voters = seen.iter().filter(|seen| seen.is_voter).count();
     text.gauge("cluster_members", "Number of cluster members.", seen.len() as f64);
     text.gauge("cluster_voters", "Number of voting members.", voters as f64);
-    let live = seen.iter().filter(|seen| seen.is_voter && seen.is_up && seen.stats.live).count();
-    let help = "Live voters minus the quorum size: at 0 no further node may fail, below 0 the cluster is unavailable.";
-    text.gauge("cluster_quorum_margin", help, live as f64 - quorum::majority(voters) as f64);
     for MemberStats { id, round_trip, .. } in &seen {
         if let Some(round_trip) = round_trip {
             let metric = format!("peer_round_trip_seconds{{peer=\"{}\"}}", label(id));

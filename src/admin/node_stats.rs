@@ -129,6 +129,7 @@ impl StatsBoard {
             "feature_level": position.committed_members.as_ref().map(|entry| entry.membership.level),
             "supported_level": LEVEL_MAX,
             "needed": members.as_ref().map_or(1, |members| members.quorum().needed()),
+            "quorum": members.as_ref().map(Members::quorum_json),
             "members": members.as_ref().map_or_else(|| json!([]), Members::json),
             "trouble": problems.trouble(),
             "problems": problems.json(),

@@ -5,13 +5,16 @@
 //! unplugged machine keeps its links open for seconds. A [`Survey`] therefore waits for fresh node stats from the
 //! voters, which every release sends once per second.
 //!
-//! A node sees only its own links, so the operator must query a voter that stays up, not the one that is to be stopped.
+//! The operator should query a voter that stays up: the other voters report a silent loss of their links only after
+//! seconds, and releases up to 0.4.0 report no links.
 
+use crate::admin::links::linked_members;
+use crate::admin::margin::{Impairment, Margin, VoterReport, voter_health};
+use crate::admin::members::{are_voters_changing, voters};
 use crate::admin::status::StatusView;
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::{NodeId, RoleName, quorum};
 use crate::replica::position::Position;
-use crate::storage::files::membership::{MembershipEntry, Role};
 use std::time::{Duration, Instant};
 
 /// Maximum duration of a survey. A follower needs the leader's next stats and, under load, two further reports from the
@@ -29,14 +32,6 @@ pub(super) enum ToleranceVerdict {
     NotTolerated(String),
     /// The result depends on node stats that have not arrived yet. If they never do, the check fails.
     Undecided(String),
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum VoterHealth {
-    Healthy,
-    Unhealthy(String),
-    /// Not known to be healthy, but its next stats may show that it is.
-    Unconfirmed(String),
 }
 
 /// One assessment of the voters' health.
@@ -66,7 +61,7 @@ impl Survey {
         let Some(leader) = position.leader else {
             return ToleranceVerdict::NotTolerated("no leader is known".to_owned());
         };
-        if voters(position.members.as_ref()) != voters(position.committed_members.as_ref()) {
+        if are_voters_changing(&position) {
             return ToleranceVerdict::NotTolerated("a change of the voters is not committed yet".to_owned());
         }
         let peers = &member.peers;
@@ -79,30 +74,24 @@ impl Survey {
                 fresh(leader).map(|heard| heard.stats.applied.max(position.commit))
             };
         }
-        let health = |node| {
-            if node == peers.own() {
-                return voter_health(own, position.term, self.target_index);
-            }
-            let heard = fresh(node);
-            if !peers.alive(node) {
-                return VoterHealth::Unhealthy("is not connected".to_owned());
-            }
-            match heard {
-                Some(heard) if !is_silent(&position, node) => {
-                    voter_health(&heard.stats, position.term, self.target_index)
-                }
-                _ => VoterHealth::Unconfirmed("has not responded".to_owned()),
-            }
+        let report = |node| {
+            let (health, links) = if node == peers.own() {
+                (voter_health(own, position.term, self.target_index), Some(linked_members(peers, &position)))
+            } else if !peers.alive(node) {
+                (Err(Impairment::Disconnected), None)
+            } else if let Some(heard) = fresh(node)
+                && !is_silent(&position, node)
+            {
+                (voter_health(&heard.stats, position.term, self.target_index), heard.extras.links.clone())
+            } else {
+                (Err(Impairment::Silent), None)
+            };
+            // A survey vouches only for the voters that it has found healthy.
+            VoterReport { node, is_live: health.is_ok(), health, links }
         };
-        let all: Vec<_> =
-            voters(position.members.as_ref()).into_iter().map(|node| (peers.id_of(node), health(node))).collect();
-        count(&all, failures)
+        let reports: Vec<VoterReport> = voters(position.members.as_ref()).into_iter().map(report).collect();
+        verdict(&reports, failures, |node| peers.id_of(node))
     }
-}
-
-fn voters(entry: Option<&MembershipEntry>) -> Vec<NodeId> {
-    let members = entry.iter().flat_map(|entry| &entry.membership.members);
-    members.filter(|member| member.role == Role::Voter).map(|member| member.number).collect()
 }
 
 /// Returns whether `node` has stopped responding to heartbeats, which only the leader can know.
@@ -110,31 +99,21 @@ fn is_silent(position: &Position, node: NodeId) -> bool {
     position.role == Some(RoleName::Leader) && !position.outlook.contacts.get(&node).is_some_and(|contact| contact.live)
 }
 
-/// Determines whether a voter with these stats can be relied on for the quorum.
-fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> VoterHealth {
-    if stats.short_of_room {
-        return VoterHealth::Unhealthy("has a full disk".to_owned());
-    }
-    if !stats.ready {
-        return VoterHealth::Unhealthy("is not ready; its /readyz says why".to_owned());
-    }
-    if !stats.live {
-        // Only unconfirmed, because a single slow sync can cause this.
-        return VoterHealth::Unconfirmed("has a stalled disk, or is stuck".to_owned());
-    }
-    if stats.term != term {
-        return VoterHealth::Unconfirmed(format!("is in term {}, not {term}", stats.term));
-    }
-    match target_index {
-        None => VoterHealth::Unconfirmed("cannot be compared with the leader".to_owned()),
-        Some(goal) if stats.applied < goal => {
-            VoterHealth::Unconfirmed(format!("has applied {} of {goal} entries", stats.applied))
-        }
-        Some(_) => VoterHealth::Healthy,
+/// Whether the next stats may well show that the voter counts. A single slow sync looks like a stall, and the two ends
+/// report a new link at different moments.
+fn may_pass(impairment: Impairment) -> bool {
+    match impairment {
+        Impairment::Disconnected | Impairment::FullDisk | Impairment::Unready => false,
+        Impairment::Silent
+        | Impairment::Stalled
+        | Impairment::OtherTerm { .. }
+        | Impairment::NoTarget
+        | Impairment::Behind { .. }
+        | Impairment::Unlinked { .. } => true,
     }
 }
 
-fn count(voters: &[(String, VoterHealth)], failures: usize) -> ToleranceVerdict {
+fn verdict(voters: &[VoterReport], failures: usize, id_of: impl Fn(NodeId) -> String) -> ToleranceVerdict {
     let all = voters.len();
     let majority = quorum::majority(all);
     let needed = majority.saturating_add(failures);
@@ -143,19 +122,17 @@ fn count(voters: &[(String, VoterHealth)], failures: usize) -> ToleranceVerdict 
         let s = if all == 1 { "" } else { "s" };
         return ToleranceVerdict::NotTolerated(format!("with {all} voter{s} at most {spare} may fail, not {failures}"));
     }
-    let healthy = voters.iter().filter(|(_, health)| *health == VoterHealth::Healthy).count();
-    let lost = voters.iter().filter(|(_, health)| matches!(health, VoterHealth::Unhealthy(_))).count();
+    let Margin { uncounted, .. } = Margin::of(voters);
+    let healthy = all - uncounted.len();
+    let lost = uncounted.iter().filter(|(_, impairment)| !may_pass(*impairment)).count();
     let text = format!("{healthy} of {all} voters are healthy, {needed} needed");
     if healthy >= needed {
         return ToleranceVerdict::Tolerated(text);
     }
     // If the result is already certain, do not blame voters that have not had time to report.
     let is_certain = all - lost < needed;
-    let reasons = voters.iter().filter_map(|(id, health)| match health {
-        VoterHealth::Unhealthy(reason) => Some(format!("{id} {reason}")),
-        VoterHealth::Unconfirmed(reason) if !is_certain => Some(format!("{id} {reason}")),
-        _ => None,
-    });
+    let blamed = uncounted.iter().filter(|(_, impairment)| !is_certain || !may_pass(*impairment));
+    let reasons = blamed.map(|(node, impairment)| format!("{} {}", id_of(*node), impairment.describe(&id_of)));
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     if is_certain {
         ToleranceVerdict::NotTolerated(format!(

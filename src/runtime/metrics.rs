@@ -299,7 +299,7 @@ metrics! {
     plain_admins: Counter as "plain_connections_total{port=\"admin\"}";
     /// Client connections whose TLS handshake failed.
     handshakes_failed: Counter as "client_handshakes_failed_total";
-    /// Expiry of this node's TLS certificate, as Unix time in seconds; 1 if other nodes refuse it, 0 without TLS.
+    /// Unix time at which this node's certificate or its CA expires; 1 if other nodes refuse this node, 0 without TLS.
     certificate_end: Gauge as "tls_certificate_expiry_timestamp_seconds";
     /// Batches that connections handed to the Raft thread.
     client_batches: Counter;

@@ -85,6 +85,7 @@ impl Vitals {
             self.sample_stats(&problems);
             self.send_stats();
             self.board.record_second();
+            self.status.record_leader_progress();
             self.status.advance_trends(&problems);
             self.publish_eviction();
             next = (next + INTERVAL).max(Instant::now());

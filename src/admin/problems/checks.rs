@@ -1,9 +1,12 @@
 //! One function for each cause of a problem. Each says how urgent it is, what is wrong, and what helps.
 
 use super::trends::Trends;
-use crate::net::tls::reload::EXPIRY_WARNING;
+use crate::admin::links::missing_links;
+use crate::admin::margin::Impairment;
+use crate::net::tls::expiry::{CA_REMEDY, EXPIRY_WARNING, Expiry, describe_ca_end};
 use crate::peers::Peers;
 use crate::peers::majority::describe_loss;
+use crate::peers::snapshot_intake::RoomShortage;
 use crate::raft::RoleName;
 use crate::replica::agreed_time::SPREAD_MAX_MS;
 use crate::replica::controller::upgrade::UpgradeBlockers;
@@ -39,6 +42,8 @@ const AMPLE_FREE_BYTES: u64 = 1 << 30;
 const CONNECT_SECONDS: u64 = 3;
 /// Even repeated elections are over after this many seconds.
 const ELECTION_SECONDS: u64 = 10;
+/// A node that restarts is usually linked and up to date again after this many seconds.
+const RESTART_SECONDS: u64 = 10;
 /// So many terms in a row without a commit are no accident.
 const FRUITLESS_TERMS: u64 = 3;
 /// An outage that TTLs have not counted is a problem for this long.
@@ -65,6 +70,7 @@ pub(in crate::admin) struct Observed<'a> {
     pub(in crate::admin) leader_age: Duration,
     pub(in crate::admin) forward_failure: Option<String>,
     pub(in crate::admin) trends: Trends,
+    pub(in crate::admin) expiry: Option<Expiry>,
 }
 
 /// What exists only once the node belongs to a cluster.
@@ -150,16 +156,20 @@ pub(super) fn disk_stall(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn certificate(node: &Observed<'_>) -> Diagnosis {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let expires_at = Duration::from_secs(node.metrics.certificate_end.get());
+    rate_expiry(node.expiry?, SystemTime::now())
+}
+
+/// Even an expired CA is only a warning, because the nodes still accept each other.
+pub(super) fn rate_expiry(expiry: Expiry, now: SystemTime) -> Diagnosis {
     let remedy = "Renew it with `apexkv certs nodes`.";
-    if expires_at.is_zero() || expires_at >= now + EXPIRY_WARNING {
-        None
-    } else if expires_at > now {
-        Some((Warning, format!("Its certificate expires within 14 days. {remedy}")))
-    } else {
-        Some((Critical, format!("Its certificate has expired, or the other nodes refuse it. {remedy}")))
+    let Some(end) = expiry.node.filter(|end| *end > now) else {
+        return Some((Critical, format!("Its certificate has expired, or the other nodes refuse it. {remedy}")));
+    };
+    if let Some(ca_end) = expiry.ca.filter(|ca_end| *ca_end <= end) {
+        let state = describe_ca_end(ca_end, now)?;
+        return Some((Warning, format!("The certificate of its CA {state}. {CA_REMEDY}.")));
     }
+    (end < now + EXPIRY_WARNING).then(|| (Warning, format!("Its certificate expires within 14 days. {remedy}")))
 }
 
 pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
@@ -185,6 +195,59 @@ pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
     let text = "It reaches a majority, but knows no leader. Fix what `apexkv-client status` shows for the other \
                 nodes, and check that they reach each other in both directions.";
     Some((Critical, text.to_owned()))
+}
+
+pub(super) fn read_only(node: &Observed<'_>) -> Diagnosis {
+    let text = "The cluster is read-only. Unless its data has moved or is moving to another server, run \
+                `apexkv-client move unfence`.";
+    node.trends.is_read_only.then(|| (Warning, text.to_owned()))
+}
+
+pub(super) fn link(node: &Observed<'_>) -> Diagnosis {
+    if node.trends.missing_link_seconds < RESTART_SECONDS || majority(node).is_some() {
+        return None;
+    }
+    let missing = missing_links(node.member?.peers, &node.position);
+    if missing.is_empty() {
+        return None;
+    }
+    let remedy = "Start or replace a voter that is down; otherwise run `apexkv doctor` at both ends.";
+    Some((Warning, format!("It has no link {}. {remedy}", missing.join(" or "))))
+}
+
+pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
+    let peers = node.member.map(|member| member.peers);
+    // Another leader may have had the snapshot's entries in its log.
+    if let Some(shortage) = peers.and_then(Peers::snapshot_shortage)
+        && node.position.commit < shortage.snapshot.last.index
+    {
+        return Some((Warning, describe_shortage(&shortage, node.metrics.disk_free_bytes.get())));
+    }
+    if node.trends.impaired_seconds < RESTART_SECONDS {
+        return None;
+    }
+    let remedy = "Check its log, its disk and its link from the leader.";
+    let text = if peers.is_some_and(Peers::receives_snapshot) {
+        "It is behind the leader, and receives a snapshot. Keep the other nodes running until it is ready.".to_owned()
+    } else if let Some(Impairment::Behind { applied, target }) = node.trends.impairment {
+        format!("It is at least {} entries behind the leader. {remedy}", target - applied)
+    } else {
+        format!("It does not keep up with the cluster, and is at entry {}. {remedy}", node.position.applied)
+    };
+    Some((Warning, text))
+}
+
+/// A snapshot announces only a lower bound of its size, and the reserve needs room too.
+fn describe_shortage(shortage: &RoomShortage, free_bytes: u64) -> String {
+    let missing = match shortage.snapshot.bytes.saturating_sub(free_bytes) {
+        0 => "room".to_owned(),
+        bytes => format!("at least {}", HumanBytes(bytes)),
+    };
+    format!(
+        "It cannot catch up, because its disk lacks {missing} for the leader's snapshot. Enlarge the disk, or free \
+         space on it; the leader retries within a minute. Details: {}.",
+        shortage.reason
+    )
 }
 
 pub(super) fn banned_request(node: &Observed<'_>) -> Diagnosis {

@@ -1,5 +1,6 @@
-//! What is wrong with this node: everything that refuses writes, or soon will. STATUS, the status page, the log,
-//! `doctor`, the metrics and the alerts all show this one list, so a new cause needs only a row in [`CHECKS`].
+//! What is wrong with this node: everything that lastingly refuses writes or lowers the margin, or soon will. STATUS,
+//! the status page, the log, `doctor`, the metrics and the alerts all show this one list, so a new cause needs only a
+//! row in [`CHECKS`].
 //!
 //! | file | purpose |
 //! |---|---|
@@ -11,6 +12,7 @@ pub(super) mod checks;
 pub(crate) mod journal;
 pub(super) mod trends;
 
+use crate::admin::margin::Impairment;
 use checks::{Diagnosis, Observed, Urgency};
 use serde_json::{Value, json};
 
@@ -27,20 +29,31 @@ type ProblemCheck = fn(&Observed<'_>) -> Diagnosis;
 const STARTUP: &str = "startup";
 const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
+const CORRUPTION: &str = "corruption";
+const DISK: &str = "disk";
+const DISK_STALL: &str = "disk_stall";
+const LEADER: &str = "leader";
+const FORWARDING: &str = "forwarding";
+const READ_ONLY: &str = "read_only";
+const LINK: &str = "link";
+const BEHIND: &str = "behind";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
-const CHECKS: [(&str, ProblemCheck); 19] = [
-    ("corruption", checks::corruption),
+const CHECKS: [(&str, ProblemCheck); 22] = [
+    (CORRUPTION, checks::corruption),
     (STARTUP, checks::startup),
-    ("disk", checks::disk),
+    (DISK, checks::disk),
     ("divergence", checks::divergence),
-    ("disk_stall", checks::disk_stall),
+    (DISK_STALL, checks::disk_stall),
     ("certificate", checks::certificate),
     (MAJORITY, checks::majority),
-    ("leader", checks::leader),
+    (LEADER, checks::leader),
+    (READ_ONLY, checks::read_only),
     ("banned_request", checks::banned_request),
     ("index", checks::index),
-    ("forwarding", checks::forwarding),
+    (FORWARDING, checks::forwarding),
+    (LINK, checks::link),
+    (BEHIND, checks::behind),
     ("leases", checks::leases),
     ("connections", checks::connections),
     ("memory", checks::memory),
@@ -50,6 +63,18 @@ const CHECKS: [(&str, ProblemCheck); 19] = [
     (OVERLOAD, checks::overload),
     ("feature_level", checks::feature_level),
 ];
+
+/// Returns the causes that can report a lasting impairment. A voter's peers report `link`, and the voter itself
+/// reports the other causes.
+fn causes_of(impairment: Impairment) -> &'static [&'static str] {
+    match impairment {
+        Impairment::Disconnected | Impairment::Silent | Impairment::Unlinked { .. } => &[LINK],
+        Impairment::FullDisk => &[DISK],
+        Impairment::Unready => &[CORRUPTION, DISK_STALL, MAJORITY, LEADER, FORWARDING, BEHIND],
+        Impairment::Stalled | Impairment::Behind { .. } => &[CORRUPTION, DISK_STALL, BEHIND],
+        Impairment::OtherTerm { .. } | Impairment::NoTarget => &[MAJORITY, LEADER, BEHIND],
+    }
+}
 
 /// The problems of a node, the most urgent first.
 #[derive(Debug, Default)]
@@ -79,7 +104,15 @@ impl Problems {
 
     /// Whether failing requests have a known cause.
     pub(super) fn explain_failures(&self) -> bool {
-        self.critical().any(|cause| cause != OVERLOAD) || self.urgency(STARTUP).is_some()
+        self.critical().any(|cause| cause != OVERLOAD)
+            || self.urgency(STARTUP).is_some()
+            || self.urgency(READ_ONLY).is_some()
+    }
+
+    /// Whether `behind` must report this impairment of the node, because no other problem does.
+    pub(super) fn leave_to_behind(&self, impairment: Impairment) -> bool {
+        let causes = causes_of(impairment);
+        causes.contains(&BEHIND) && !self.critical().any(|cause| causes.contains(&cause))
     }
 
     pub(super) fn include_lost_majority(&self) -> bool {

@@ -3,9 +3,12 @@ use super::journal::{EASED_AFTER_SECONDS, ProblemJournal};
 use super::trends::LastSecond;
 use super::*;
 use crate::admin::status::StatusView;
+use crate::net::tls::expiry::Expiry;
 use crate::raft::NodeId;
+use crate::replica::outcome::Cause;
 use crate::replica::position::Position;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 fn node() -> StatusView {
     StatusView::new("n1:1", std::path::Path::new("/"), Arc::default())
@@ -63,6 +66,9 @@ fn failures_are_an_overload_if_they_last_and_have_no_other_cause() {
     };
     for _ in 0..5 {
         assert_eq!(fail(&only("index", Critical)), None);
+    }
+    for _ in 0..5 {
+        assert_eq!(fail(&only(READ_ONLY, Warning)), None);
     }
     for expected in [None, None, Some(Critical)] {
         assert_eq!(fail(&only("index", Warning)), expected);
@@ -127,9 +133,10 @@ fn a_forwarding_link_that_is_down_for_an_instant_is_no_problem() {
         metrics: &status.metrics,
         member: None,
         position: Arc::default(),
-        leader_age: std::time::Duration::MAX,
+        leader_age: Duration::MAX,
         forward_failure: Some("connection reset".to_owned()),
         trends: Default::default(),
+        expiry: None,
     };
     for (is_unlinked, expected) in [(false, None), (true, None), (false, None), (true, None), (true, Some(Critical))] {
         observed.trends = observed.trends.next(&status.metrics, &LastSecond { is_unlinked, ..LastSecond::default() });
@@ -147,4 +154,49 @@ fn terms_without_a_commit_are_a_problem_although_each_has_a_leader() {
     };
     assert_eq!([(1, 1), (2, 2), (3, 3), (4, 4)].map(pass), [None; 4]);
     assert_eq!([(5, 4), (6, 4), (7, 4), (7, 5)].map(pass), [None, None, Some(Critical), None]);
+}
+
+#[test]
+fn a_lasting_impairment_is_reported_as_behind_unless_another_problem_explains_it() {
+    let lag = Impairment::Behind { applied: 3, target: 10 };
+    assert!(only(BEHIND, Warning).leave_to_behind(lag) && only("index", Critical).leave_to_behind(lag));
+    assert!(!only(DISK_STALL, Critical).leave_to_behind(lag));
+    assert!(!Problems::default().leave_to_behind(Impairment::Unlinked { peer: NodeId(2) }));
+    let status = node();
+    for (seconds, impairment, expected) in [(9, Some(lag), None), (1, Some(lag), Some(Warning)), (1, None, None)] {
+        for _ in 0..seconds {
+            let mut trends = status.trends.lock();
+            *trends = trends.next(&status.metrics, &LastSecond { impairment, ..LastSecond::default() });
+        }
+        assert_eq!(status.problems().urgency(BEHIND), expected);
+    }
+}
+
+#[test]
+fn every_cause_of_a_refused_write_has_a_check() {
+    for refusal in [Cause::Load, Cause::Leader, Cause::Index, Cause::Disk, Cause::Majority] {
+        let causes: &[&str] = match refusal {
+            Cause::Load | Cause::Majority => &[OVERLOAD],
+            Cause::Leader => &[MAJORITY, LEADER],
+            Cause::Index => &["index", "leases"],
+            Cause::Disk => &[DISK, READ_ONLY],
+        };
+        assert!(causes.iter().all(|cause| CHECKS.iter().any(|(name, _)| name == cause)), "{refusal:?}");
+    }
+}
+
+#[test]
+fn the_earlier_end_is_reported_and_an_expired_ca_only_warns() {
+    let day = |number: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(number * 86_400);
+    let rate = |node, ca| checks::rate_expiry(Expiry { node: Some(day(node)), ca: Some(day(ca)) }, day(100));
+    assert_eq!((rate(200, 114), rate(114, 200)), (None, None));
+    for (node, ca, expected, words) in [
+        (200, 113, Warning, "CA expires"),
+        (200, 99, Warning, "CA has expired"),
+        (105, 110, Warning, "Its certificate expires"),
+        (99, 50, Critical, "Its certificate has expired"),
+    ] {
+        let (urgency, text) = rate(node, ca).expect("a problem");
+        assert!(urgency == expected && text.contains(words), "{urgency:?}: {text}");
+    }
 }

@@ -1,5 +1,6 @@
 //! What the checks know about the last seconds. It is sampled once per second.
 
+use crate::admin::margin::Impairment;
 use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
@@ -19,6 +20,14 @@ pub(crate) struct Trends {
     pub(super) commit: u64,
     /// For how long it has known a leader, but has had no forwarding link to it.
     pub(super) unlinked_seconds: u64,
+    /// For how long a link with some voter has been missing.
+    pub(super) missing_link_seconds: u64,
+    /// Why this node does not keep up with its leader, unless another problem explains that.
+    pub(super) impairment: Option<Impairment>,
+    /// For how long `impairment` has been set.
+    pub(super) impaired_seconds: u64,
+    /// Sampled here, because the checks must not lock the index.
+    pub(super) is_read_only: bool,
     /// BUSY, UNKNOWN and their like in the etcd API, for whatever reason.
     pub(super) failures: RecentRises,
     pub(super) disk_backlog: RecentRises,
@@ -37,6 +46,9 @@ pub(in crate::admin) struct LastSecond {
     pub(in crate::admin) is_leaderless: bool,
     pub(in crate::admin) lacks_majority: bool,
     pub(in crate::admin) is_unlinked: bool,
+    pub(in crate::admin) lacks_link: bool,
+    pub(in crate::admin) impairment: Option<Impairment>,
+    pub(in crate::admin) is_read_only: bool,
     pub(in crate::admin) are_failures_explained: bool,
     /// The total since startup.
     pub(in crate::admin) etcd_failures: u64,
@@ -57,6 +69,10 @@ impl Trends {
             self.fruitless_terms = 0;
         }
         self.unlinked_seconds = if second.is_unlinked { self.unlinked_seconds + 1 } else { 0 };
+        self.missing_link_seconds = if second.lacks_link { self.missing_link_seconds + 1 } else { 0 };
+        self.impairment = second.impairment;
+        self.impaired_seconds = if second.impairment.is_some() { self.impaired_seconds + 1 } else { 0 };
+        self.is_read_only = second.is_read_only;
         self.refused_connections.sample(metrics.connections_turned_away.get());
         let refusals = [
             (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get() + second.etcd_failures),

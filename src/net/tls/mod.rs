@@ -6,12 +6,14 @@
 //! | `names` | the node and user names in certificates |
 //! | `pins` | the certificates that members have presented |
 //! | `uris` | the members whose certificates must have their URI |
+//! | `expiry` | when the node's certificate and its CA expire |
 //! | `reload` | reloads changed files, and warns before the certificate expires |
 //! | [`ca`], `ca_key`, `ca_dir` | issues and stores certificates, for `apexkv certs` and `--setup-dir` |
 
 pub mod ca;
 pub(crate) mod ca_dir;
 mod ca_key;
+pub(crate) mod expiry;
 pub(crate) mod names;
 mod pins;
 pub(crate) mod reload;
@@ -162,6 +164,12 @@ impl Tls {
         self.configs().valid_until()
     }
 
+    /// See [`expiry::ca_end`].
+    fn ca_end(&self) -> Option<SystemTime> {
+        let configs = self.configs();
+        expiry::ca_end(configs.authorities.certificates(), &configs.own.chain)
+    }
+
     /// The node's own certificate.
     pub(crate) fn certificate(&self) -> CertificateDer<'static> {
         self.configs().own.chain[0].clone()
@@ -183,7 +191,7 @@ impl Tls {
         !names::nodes_of(certificate).is_empty() || self.pins.contains(certificate)
     }
 
-    /// Returns the non-fatal problems with the names in this node's certificate, each with its consequence and remedy.
+    /// Returns the non-fatal problems with this node's certificate and its CA, each with its consequence and remedy.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let configs = self.configs();
         let id = &self.id;
@@ -209,6 +217,11 @@ impl Tls {
             warnings.push(format!(
                 "{path} has brackets in its URI, so Java clients refuse it: renew it with `apexkv certs nodes`"
             ));
+        }
+        if let Some(end) = self.ca_end()
+            && let Some(state) = expiry::describe_ca_end(end, SystemTime::now())
+        {
+            warnings.push(format!("the CA of {path} {state}. {}", expiry::CA_REMEDY));
         }
         warnings
     }

@@ -1,6 +1,7 @@
-//! Reloads the files in `--tls-dir` when they change, and warns before the node's certificate expires.
+//! Reloads the files in `--tls-dir` when they change, and warns before the node's certificate or its CA expires.
 
 use crate::error::Result;
+use crate::net::tls::expiry::{EXPIRY_WARNING, Expiry, PublishedExpiry};
 use crate::net::tls::{Mode, Tls};
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError};
 use crate::runtime::notices::Notices;
@@ -11,29 +12,32 @@ use std::time::{Duration, Instant, SystemTime};
 /// How often the files are checked.
 const INTERVAL: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// This long before the certificate expires, the log starts to warn once a day and the status reports it.
-pub(crate) const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
 /// This long before the certificate expires, the warning becomes an error.
 const EXPIRY_ERROR: Duration = Duration::from_secs(2 * 24 * 3600);
 
 /// Starts the reload thread, which runs until the process exits. A message on `requests` triggers an immediate check.
 /// Every check also calls `on_check`.
-pub(crate) fn start(tls: Arc<Tls>, requests: Receiver<()>, on_check: impl Fn() + Send + 'static) -> Result<()> {
+pub(crate) fn start(
+    tls: Arc<Tls>,
+    published: PublishedExpiry,
+    requests: Receiver<()>,
+    on_check: impl Fn() + Send + 'static,
+) -> Result<()> {
     match tls.mode() {
         Mode::Require => log::info!(target: "tls", "all ports require TLS"),
         Mode::Allow => log::info!(target: "tls", "all ports speak TLS, and plain connections are allowed"),
     }
-    spawn("certificates", move || check_forever(&tls, &requests, on_check))?;
+    spawn("certificates", move || check_forever(&tls, &published, &requests, on_check))?;
     Ok(())
 }
 
-fn check_forever(tls: &Tls, requests: &Receiver<()>, on_check: impl Fn()) {
+fn check_forever(tls: &Tls, published: &PublishedExpiry, requests: &Receiver<()>, on_check: impl Fn()) {
     let notices = Notices::default();
     let mut last_checked: Option<Instant> = None;
     loop {
         if last_checked.is_none_or(|at| at.elapsed() > DAY) {
             last_checked = Some(Instant::now());
-            warn(tls);
+            warn(tls, published);
         }
         if let Err(RecvTimeoutError::Disconnected) = requests.recv_timeout(INTERVAL) {
             std::thread::sleep(INTERVAL);
@@ -56,18 +60,19 @@ fn check_forever(tls: &Tls, requests: &Receiver<()>, on_check: impl Fn()) {
     }
 }
 
-/// Publishes the certificate's expiry time as a metric, and logs if it is near or if the certificate lacks a name.
-fn warn(tls: &Tls) {
+/// Publishes when the certificate and its CA expire, and logs if an end is near or if the certificate lacks a name.
+fn warn(tls: &Tls, published: &PublishedExpiry) {
     for warning in tls.warnings() {
         log::warn!(target: "certificates", "{warning}");
     }
     let remedy =
         "renew it with `apexkv certs nodes` or at your CA, and copy the new files to this node; no restart is needed";
-    match tls.valid_until() {
+    let valid_until = tls.valid_until();
+    let expiry = Expiry { node: valid_until.as_ref().ok().copied(), ca: tls.ca_end() };
+    tls.metrics.certificate_end.set(expiry.gauge());
+    *published.lock() = Some(expiry);
+    match valid_until {
         Ok(expires_at) => {
-            tls.metrics
-                .certificate_end
-                .set(expires_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs());
             let left = expires_at.duration_since(SystemTime::now()).unwrap_or_default();
             if left < EXPIRY_WARNING {
                 let level = if left < EXPIRY_ERROR { log::Level::Error } else { log::Level::Warn };
@@ -81,7 +86,6 @@ fn warn(tls: &Tls) {
             }
         }
         Err(reason) => {
-            tls.metrics.certificate_end.set(1);
             log::error!(
                 target: "certificates",
                 "other nodes will refuse this node's certificate: {reason}. New files need no restart"

@@ -183,3 +183,19 @@ fn a_certificate_that_lacks_a_name_works_with_a_warning() {
         assert!(matches!(&warnings[..], [only] if only.contains(warning)), "{warnings:?}");
     }
 }
+
+#[test]
+fn the_longest_lived_ca_that_verifies_the_node_decides_on_the_warning() {
+    let chain = Chain::new();
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "root");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    let expired = params.self_signed(chain.root.key()).expect("a CA").pem();
+    let foreign = Chain::new().root.pem();
+    for bundle in [expired.clone(), foreign + &expired] {
+        let warnings = chain.open("ca.pem", bundle).expect("an expired CA only warns");
+        assert!(warnings.len() == 1 && warnings[0].contains("has expired"), "{warnings:?}");
+    }
+    assert_eq!(chain.open("ca.pem", expired + &chain.root.pem()), Ok(Vec::new()));
+}
