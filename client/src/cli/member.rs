@@ -5,7 +5,9 @@ use super::args::{MemberCommand, ReadLeaseSwitch};
 use super::exit::{CliError, Exit, busy};
 use super::json;
 use super::output::{self, Output};
-use super::status::{EndpointStatus, describe_read_leases, fetch_statuses, first_member, lost_majority};
+use super::status::{
+    EndpointStatus, describe_quorum, describe_read_leases, fetch_statuses, first_member, lost_majority,
+};
 use apexkv_client::{Client, Error, MemberProgress, MemberRequest, input};
 use serde_json::{Value, json};
 use std::thread::sleep;
@@ -336,7 +338,7 @@ fn table(status: &Value) -> Vec<String> {
         format!("{a:id$}  {b:>no$}  {c:state$}  {d:>log$}  {e:>heard$}").trim_end().to_owned()
     };
     let mut lines: Vec<String> = rows.iter().map(line).collect();
-    lines.extend(status["quorum"]["text"].as_str().map(str::to_owned));
+    lines.extend(describe_quorum(status));
     lines
 }
 

@@ -146,8 +146,8 @@ fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliE
     }
     // The leader knows best how many nodes may fail.
     let informed = statuses().find(|node| node["role"] == "leader").or(first_member(nodes));
-    if let Some(quorum) = informed.and_then(|node| node["quorum"]["text"].as_str()) {
-        output.line(&escape(quorum.as_bytes()))?;
+    for line in informed.map(describe_quorum).unwrap_or_default() {
+        output.line(&line)?;
     }
     if let Some(read_leases) = informed.and_then(describe_read_leases) {
         output.line(&read_leases)?;
@@ -173,7 +173,8 @@ fn print_problems(output: &mut Output, endpoint: &str, node: &Value) -> Result<(
     if node["problems"].is_null() {
         return print(AnsiColor::Red.on_default(), &node["trouble"]);
     }
-    for problem in problems(node) {
+    // Every node reports `read_only`, which is printed once for the cluster.
+    for problem in problems(node).iter().filter(|problem| problem["cause"] != "read_only") {
         let style = match problem["severity"].as_str() {
             Some("notice") => Style::new(),
             Some("warning") => AnsiColor::Yellow.on_default(),
@@ -182,6 +183,15 @@ fn print_problems(output: &mut Output, endpoint: &str, node: &Value) -> Result<(
         print(style, &problem["text"])?;
     }
     Ok(())
+}
+
+/// Returns the lines that say how many voters may fail, and why a voter does not count.
+pub(super) fn describe_quorum(node: &Value) -> Vec<String> {
+    let text = |value: &Value| value.as_str().map(|text| escape(text.as_bytes()));
+    let describe =
+        |voter: &Value| Some(format!("{} does not count: it {}", text(&voter["id"])?, text(&voter["reason"])?));
+    let uncounted = node["quorum"]["uncounted"].as_array().into_iter().flatten();
+    text(&node["quorum"]["text"]).into_iter().chain(uncounted.filter_map(describe)).collect()
 }
 
 /// Describes the read leases in a node's STATUS. Returns `None` if they are off.
