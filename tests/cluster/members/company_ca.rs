@@ -35,7 +35,13 @@ struct Company {
 
 impl Company {
     fn new(cluster: &Cluster) -> Company {
+        Company::until(cluster, 4096)
+    }
+
+    /// The CA expires when this year begins.
+    fn until(cluster: &Cluster, year: i32) -> Company {
         let mut params = CertificateParams::default();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
         params.distinguished_name.push(DnType::CommonName, "company");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a CA");
@@ -291,4 +297,15 @@ fn another_service_that_knows_a_uuid_cannot_pose_as_a_newer_member() {
     assert!(refused.contains("lacks the URI apexkv://node/127.0.0.1:1"), "{refused}");
     let node = company.issue("newer", Some("apexkv://node/127.0.0.1:1".to_owned()));
     greet_with(&node, &cluster.nodes[0], hello).expect("a node that was admitted meanwhile is welcome");
+}
+
+#[test]
+fn a_node_with_an_expired_ca_serves_and_warns() {
+    let mut cluster = Cluster::new(1);
+    Company::until(&cluster, 2000).certify(&mut cluster.nodes[0], true);
+    cluster.start_all();
+    let node = &cluster.nodes[0];
+    let status = node.wait_status("warns", |status| status.text("trouble").contains("its CA has expired"));
+    assert_eq!(status.0["problems"][0]["severity"], "warning");
+    assert_eq!(status.0["counters"]["certificate_end"], 946_684_800);
 }

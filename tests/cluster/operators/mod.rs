@@ -11,8 +11,9 @@
 //! | `admin` | health and metrics over HTTP, during failures |
 //! | `browse` | the routes of the data browser, at a follower |
 //! | `health` | failure tolerance, INFO, Sentinel and the service manager, during failures |
+//! | `margin` | how many voters may fail, with a cut link or a follower that cannot catch up |
 //! | `forwarding` | how a broken forwarding link is reported |
-//! | `problems` | how a full index and a lost majority are reported, and that the advice works |
+//! | `problems` | how a full index, a read-only cluster and a lost majority are reported, and that the advice works |
 //! | `memory` | nodes under `ulimit`; memory that goes back to the system |
 //! | `load` | which commands, clients and keys cause the load |
 //! | `slow` | how slow requests are reported |
@@ -26,6 +27,7 @@ mod draining;
 mod forwarding;
 mod health;
 mod load;
+mod margin;
 mod memory;
 mod problems;
 mod quantities;

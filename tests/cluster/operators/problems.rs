@@ -8,13 +8,30 @@ use serde_json::Value;
 use std::process::Command;
 
 /// Waits until STATUS lists the problem, and returns its text.
-fn wait_problem(node: &Node, cause: &str, severity: &str) -> String {
+pub(super) fn wait_problem(node: &Node, cause: &str, severity: &str) -> String {
     wait_for(&format!("{cause} is {severity}"), TIMEOUT, || {
         let status = node.status()?;
         let is_wanted = |problem: &&Value| problem["cause"] == cause && problem["severity"] == severity;
         let problem = status.0["problems"].as_array()?.iter().find(is_wanted)?;
         problem["text"].as_str().map(str::to_owned)
     })
+}
+
+pub(super) fn wait_no_problem(node: &Node, cause: &str) {
+    let sample = format!("apexkv_problem{{cause=\"{cause}\"}} 0\n");
+    wait_for(&format!("{cause} has ended"), TIMEOUT, || node.http_get("/metrics").1.contains(&sample).then_some(()));
+}
+
+#[test]
+fn a_read_only_cluster_warns_until_it_takes_writes_again() {
+    let cluster = Cluster::single(&[]);
+    let node = &cluster.nodes[0];
+    let mut redis = node.redis();
+    redis.run("CONFIG SET read-only yes");
+    let text = wait_problem(node, "read_only", "warning");
+    assert!(text.contains("move unfence"), "{text}");
+    redis.run("CONFIG SET read-only no");
+    wait_no_problem(node, "read_only");
 }
 
 #[test]
