@@ -53,7 +53,24 @@ groups:
         expr: max by (namespace, cluster) (apexkv_cluster_quorum_margin) == 0 and max by (namespace, cluster) (apexkv_cluster_voters) > 2
         for: 3m
         labels: { severity: warning }
-        annotations: { summary: "A node is down: the next failure stops the cluster" }
+        annotations: { summary: "The next failure may stop the cluster: apexkv-client status says which voter does not count" }
+      - alert: ApexKVNodeBehind
+        # The problem may pause while a node tries another snapshot.
+        expr: max_over_time(apexkv_problem{cause="behind"}[1m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has not caught up with the leader: apexkv-client status names the remedy" }
+      - alert: ApexKVLinkMissing
+        # One alert for the cluster, because every peer of a dead voter reports the problem.
+        expr: max by (namespace, cluster) (apexkv_problem{cause="link"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "A voter is down, or two nodes do not reach each other: apexkv-client status names them" }
+      - alert: ApexKVReadOnly
+        expr: max by (namespace, cluster) (apexkv_problem{cause="read_only"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "The cluster refuses all writes: unless its data has moved, run apexkv-client move unfence" }
       - alert: ApexKVNoLeader
         # Uses all nodes, because Prometheus may be unable to reach just the leader.
         expr: max by (namespace, cluster) (apexkv_raft_has_leader) == 0
@@ -76,7 +93,7 @@ groups:
         # The metric is 0 on a node without TLS.
         expr: (apexkv_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
         labels: { severity: critical }
-        annotations: { summary: "The certificate of {{ $labels.instance }} expires within 14 days: renew it with apexkv certs nodes" }
+        annotations: { summary: "The certificate of {{ $labels.instance }} or of its CA expires within 14 days: apexkv-client status names the remedy" }
       - alert: ApexKVNoRoom
         expr: apexkv_storage_short_of_room == 1 or ignoring (cause) max_over_time(apexkv_problem{cause="disk"}[30s]) == 3
         for: 1m
@@ -91,7 +108,7 @@ groups:
         annotations: { summary: "{{ $labels.instance }} refuses requests ({{ $labels.cause }}): apexkv-client status names the remedy" }
       - alert: ApexKVNeedsAttention
         # The index, the disk, the memory or the leases are at 80 %, a clock is wrong, or the node waits to become a member.
-        expr: apexkv_problem{cause!~"certificate|connections"} == 2
+        expr: apexkv_problem{cause!~"certificate|connections|behind|link|read_only"} == 2
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy" }

@@ -189,6 +189,25 @@ tests:
         eval_time: 30m
         exp_samples: [{ labels: '{alertname="ApexKVRefusesRequests",cluster="b",instance="n1",cause="index"}', value: 1 }]
 
+  - name: a stuck node, a missing link and a read-only cluster fire one alert each; a short catch-up fires nothing
+    interval: 30s
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_problem{cluster="a",instance="n1",cause="behind"}', values: 0x15 2x4 0x20 }
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="behind"}', values: 2x15 0 2x20 }
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="link"}', values: 2x40 }
+      - { series: 'apexkv_problem{cluster="b",instance="n2",cause="link"}', values: 2x40 }
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="read_only"}', values: 2x40 }
+      - { series: 'apexkv_problem{cluster="b",instance="n2",cause="read_only"}', values: 2x40 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="ApexKVNodeBehind",cluster="b",instance="n1",cause="behind"}', value: 1 }
+          - { labels: '{alertname="ApexKVLinkMissing",cluster="b"}', value: 1 }
+          - { labels: '{alertname="ApexKVReadOnly",cluster="b"}', value: 1 }
+
   - name: etcd writes fail among many reads, or are denied; a compacted revision is no failure
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@
 : "${REPLICAS:?}" "${SCHEME:?}"
 
 # The disruption budget counts a dead machine's pod as ready for most of a minute, so ask the nodes that stay up.
-# Each sees only the links that lead to it, and a stale DNS answer can keep one node from reaching a new pod.
+# Ask each: a stale DNS answer can keep one node from reaching a new pod, and nodes up to 0.4.0 see only their own links.
 # Like the kubelet's probes, the request has no secret and does not verify the certificate.
 # A pod that is not ready may need this very update.
 # can_spare ORDINAL JSON
