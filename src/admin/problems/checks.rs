@@ -165,11 +165,14 @@ pub(super) fn rate_expiry(expiry: Expiry, now: SystemTime) -> Diagnosis {
     let Some(end) = expiry.node.filter(|end| *end > now) else {
         return Some((Critical, format!("Its certificate has expired, or the other nodes refuse it. {remedy}")));
     };
-    if let Some(ca_end) = expiry.ca.filter(|ca_end| *ca_end <= end) {
-        let state = describe_ca_end(ca_end, now)?;
-        return Some((Warning, format!("The certificate of its CA {state}. {CA_REMEDY}.")));
+    let mut warnings = Vec::new();
+    if let Some(state) = expiry.ca.and_then(|ca_end| describe_ca_end(ca_end, now)) {
+        warnings.push(format!("The certificate of its CA {state}. {CA_REMEDY}."));
     }
-    (end < now + EXPIRY_WARNING).then(|| (Warning, format!("Its certificate expires within 14 days. {remedy}")))
+    if end < now + EXPIRY_WARNING {
+        warnings.push(format!("Its certificate expires within 14 days. {remedy}"));
+    }
+    (!warnings.is_empty()).then(|| (Warning, warnings.join(" ")))
 }
 
 pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {

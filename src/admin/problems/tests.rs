@@ -186,7 +186,7 @@ fn every_cause_of_a_refused_write_has_a_check() {
 }
 
 #[test]
-fn the_earlier_end_is_reported_and_an_expired_ca_only_warns() {
+fn each_near_end_is_reported_and_an_expired_ca_only_warns() {
     let day = |number: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(number * 86_400);
     let rate = |node, ca| checks::rate_expiry(Expiry { node: Some(day(node)), ca: Some(day(ca)) }, day(100));
     assert_eq!((rate(200, 114), rate(114, 200)), (None, None));
@@ -194,6 +194,7 @@ fn the_earlier_end_is_reported_and_an_expired_ca_only_warns() {
         (200, 113, Warning, "CA expires"),
         (200, 99, Warning, "CA has expired"),
         (105, 110, Warning, "Its certificate expires"),
+        (105, 50, Warning, "Its certificate expires"),
         (99, 50, Critical, "Its certificate has expired"),
     ] {
         let (urgency, text) = rate(node, ca).expect("a problem");
