@@ -89,7 +89,9 @@ impl<'a> Members<'a> {
             Err(Impairment::Silent)
         };
         let links = heard.and_then(|heard| heard.extras.links.clone());
-        VoterReport { node, is_live: self.contact(node).live, health, links }
+        // A leader always lists itself as live, even with a hung disk or a stuck Raft thread.
+        let is_stalled_here = node == self.own && health == Err(Impairment::Stalled);
+        VoterReport { node, is_live: self.contact(node).live && !is_stalled_here, health, links }
     }
 
     /// Returns the index that stats of this age must show. No voter counts without a leader, or while voters change.

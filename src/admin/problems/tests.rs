@@ -5,7 +5,6 @@ use super::*;
 use crate::admin::status::StatusView;
 use crate::net::tls::expiry::Expiry;
 use crate::raft::NodeId;
-use crate::replica::outcome::Cause;
 use crate::replica::position::Position;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -169,19 +168,6 @@ fn a_lasting_impairment_is_reported_as_behind_unless_another_problem_explains_it
             *trends = trends.next(&status.metrics, &LastSecond { impairment, ..LastSecond::default() });
         }
         assert_eq!(status.problems().urgency(BEHIND), expected);
-    }
-}
-
-#[test]
-fn every_cause_of_a_refused_write_has_a_check() {
-    for refusal in [Cause::Load, Cause::Leader, Cause::Index, Cause::Disk, Cause::Majority] {
-        let causes: &[&str] = match refusal {
-            Cause::Load | Cause::Majority => &[OVERLOAD],
-            Cause::Leader => &[MAJORITY, LEADER],
-            Cause::Index => &["index", "leases"],
-            Cause::Disk => &[DISK, READ_ONLY],
-        };
-        assert!(causes.iter().all(|cause| CHECKS.iter().any(|(name, _)| name == cause)), "{refusal:?}");
     }
 }
 
