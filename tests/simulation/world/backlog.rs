@@ -21,6 +21,8 @@ const JOBS: &str = "job";
 /// Some jobs are items of this list. The executor must tell its producers from its workers.
 const LIST: &[u8] = b"backlog";
 const CACHE_TTL_MS: u64 = 8_000;
+/// The producer waits for a leader with more unapplied entries. It could otherwise outrun a slow cluster for ever.
+const UNAPPLIED_MAX: u64 = 100;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum BacklogMode {
@@ -72,7 +74,11 @@ impl World {
 
     /// Writes a new job, or a new cache entry.
     fn produce(&mut self, node: usize, plan: ScarcityPlan, is_cached: bool) {
-        let Some(permit) = self.members[node].running().traffic.enter(true) else { return };
+        let process = self.members[node].running();
+        if process.replica().node().last().index > process.store.applied() + UNAPPLIED_MAX {
+            return;
+        }
+        let Some(permit) = process.traffic.enter(true) else { return };
         self.backlog.sent += 1;
         let slot = self.backlog.sent;
         let key = format!("{}{slot:0>width$}", if is_cached { "cache" } else { JOBS }, width = plan.key_bytes);
