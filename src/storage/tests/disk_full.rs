@@ -306,6 +306,43 @@ fn a_merge_on_a_full_disk_shrinks_until_it_fits_the_reserve() {
 }
 
 #[test]
+fn a_disk_without_any_space_merges_the_files_whose_deletions_have_hints() {
+    const BYTES: u64 = 256 << 10;
+    for (hinted, unhinted) in [(0..300, 300..600), (300..600, 0..300)] {
+        let device = SimulatedDisk::new(1);
+        let mut engine = Engine::open_reserving(device.boot(), BYTES, 0).expect("opened");
+        engine.set_term(1).expect("stored");
+        for number in 0..600 {
+            engine.set(&key(number), &[1; 4000]).expect("staged");
+        }
+        for number in hinted {
+            engine.propose(&Operation::Delete { key: &key(number) }).expect("staged");
+        }
+        for number in 600..700 {
+            engine.set(&key(number), &[1; 4000]).expect("staged");
+        }
+        engine.flush().expect("flushed");
+        engine.apply();
+        while engine.hint().expect("hinted") {}
+        while engine.retire(0).expect("retired") {}
+        for number in unhinted {
+            engine.propose(&Operation::Delete { key: &key(number) }).expect("staged");
+        }
+        engine.flush().expect("flushed");
+        engine.apply();
+        device.set_free_bytes(Some(0));
+        for attempt in 0.. {
+            assert!(attempt < 40, "no merge fits");
+            let job = engine.log.next_merge(true).expect("most files are garbage");
+            if engine.merger.merge(&job, &mut |_| {}).is_ok() {
+                break;
+            }
+            engine.log.merge_had_no_room();
+        }
+    }
+}
+
+#[test]
 fn scattered_deletions_free_space_and_values_are_merged_before_their_tombstones() {
     const BYTES: u64 = 256 << 10;
     let device = SimulatedDisk::new(1);
