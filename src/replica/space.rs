@@ -4,8 +4,8 @@
 
 use crate::replica::headroom::index_headroom;
 
-/// The history keeps no files while the disk has less free space than this many segments.
-const HISTORY_FREE_SEGMENTS: u64 = 16;
+/// A disk has ample space if this many segments are free.
+const AMPLE_SEGMENTS: u64 = 16;
 
 /// The last measurement of a disk.
 #[derive(Clone, Copy, Debug)]
@@ -123,10 +123,12 @@ impl Space {
         self.is_own_disk_full || self.own.is_in_headroom()
     }
 
-    /// Whether only the tail of the log is kept, so that merges can free the rest. A full disk has used up its headroom
-    /// whatever it measures, because the space of a missing reserve counts as free.
+    /// Whether only the tail of the log is kept, so that merges can free the rest.
     pub(super) fn shortens_log(&self, has_deletes: bool) -> bool {
-        self.own.is_in_headroom() || (self.is_own_disk_full && (has_deletes || self.own.headroom > 0))
+        // A full disk can measure more than its headroom, because the space of a missing reserve counts as free. But with
+        // ample space, the segment has failed for another reason, such as a lack of file descriptors.
+        let has_passed_headroom = self.own.headroom > 0 && self.own.free < AMPLE_SEGMENTS * self.segment_bytes;
+        self.own.is_in_headroom() || (self.is_own_disk_full && (has_deletes || has_passed_headroom))
     }
 
     /// Whether a segment with deletes is sealed before its end. In the headroom that costs a regular segment, so the
@@ -139,7 +141,7 @@ impl Space {
     pub(super) fn shortens_history(&self, coming_bytes: u64) -> bool {
         self.merges_eagerly()
             || self.merges_lack_room
-            || self.own.free < HISTORY_FREE_SEGMENTS * self.segment_bytes + coming_bytes
+            || self.own.free < AMPLE_SEGMENTS * self.segment_bytes + coming_bytes
     }
 }
 

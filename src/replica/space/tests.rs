@@ -54,11 +54,12 @@ fn each_shortage_has_its_consequences() {
             "accounting no-producers disk-shares hold pace orphans merge log history",
         ),
         (Space { merges_lack_room: true, ..AMPLE }, "seal history"),
-        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge log seal history"),
+        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge seal history"),
         (
             Space { is_own_disk_full: true, leads_full_voter: true, ..AMPLE },
-            "accounting only-removals no-producers small orphans merge log seal history",
+            "accounting only-removals no-producers small orphans merge seal history",
         ),
+        (Space { is_own_disk_full: true, own: disk(159), ..AMPLE }, "small orphans merge log seal history"),
         (Space { leads_full_voter: true, ..AMPLE }, ""),
         (Space { is_obstructed: true, ..AMPLE }, "small orphans"),
         (
