@@ -90,7 +90,7 @@ impl<'a> Members<'a> {
         };
         let links = heard.and_then(|heard| heard.extras.links.clone());
         // A leader always lists itself as live, even with a hung disk or a stuck Raft thread.
-        let is_stalled_here = node == self.own && health == Err(Impairment::Stalled);
+        let is_stalled_here = node == self.own && (!self.position.able || health == Err(Impairment::Stalled));
         VoterReport { node, is_live: self.contact(node).live && !is_stalled_here, health, links }
     }
 
