@@ -57,7 +57,7 @@ impl World {
         match process.shared.drain.phase() {
             _ if !must_leave => process.shared.drain.publish(DrainPhase::None),
             DrainPhase::None => {
-                let hangs = !is_stopping && self.random.per_mille(200);
+                let hangs = !is_stopping && self.random.per_mille(500);
                 process.drain.ends_at = self.now + if hangs { 30 * SECOND } else { self.random.below(SECOND) };
                 process.shared.drain.publish(DrainPhase::Announced);
                 self.wake_soon(node);
