@@ -3,6 +3,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::Weak;
 use std::time::{Instant, SystemTime};
 
 use crate::net::tls::Mode;
@@ -15,6 +16,7 @@ use crate::net::sockets::Timing;
 use crate::net::tls::Tls;
 use crate::peers::exchange::send_hello;
 use crate::peers::join::{JoinConfig, bootstrap_or_join};
+use crate::peers::members::presence::ProcessId;
 use crate::peers::wire::handshake::bare_hello;
 use crate::peers::wire::handshake::{Greeting, Hello, Invitation, LinkClass};
 use crate::peers::wire::messages;
@@ -63,6 +65,8 @@ pub(super) struct TestHost {
     pub(super) directory: TempDir,
     pub(super) tls: Option<Arc<Tls>>,
     pub(super) timing: Timing,
+    /// The process that was started last.
+    pub(super) running: Mutex<Weak<PeerContext>>,
 }
 
 impl TestHost {
@@ -76,6 +80,7 @@ impl TestHost {
             directory: TempDir::new().expect("a scratch directory"),
             tls: None,
             timing: timing(),
+            running: Mutex::default(),
         };
         SlotFile::create(&site.disk(), "marks", 16 << 10, &[]).expect("the scratch directory is writable");
         site
@@ -170,6 +175,7 @@ impl TestHost {
             metrics: Arc::default(),
         };
         let peers = Peers::start(config, sender, position.clone(), fatal).expect("the transport starts");
+        *self.running.lock() = Arc::downgrade(&peers.shared);
         RunningPeers { peers, inbox, position }
     }
 
@@ -322,8 +328,16 @@ pub(super) fn number_of(id: &str, bootstrap: &BootstrapRecord) -> NodeId {
     bootstrap.node(id).expect("the host is an initial member")
 }
 
-/// Dials a host with `hello` and a member's proof. Returns the socket and the reply.
+/// Like [`dial_unconfirmed`], as if the sender of `hello` had answered the host's probe.
 pub(super) fn dial(site: &TestHost, hello: Hello) -> (TcpStream, Greeting) {
+    if let Some(shared) = site.running.lock().upgrade() {
+        *shared.probes.of(hello.number).confirmed.lock() = Some(ProcessId::of(&hello));
+    }
+    dial_unconfirmed(site, hello)
+}
+
+/// Dials a host with `hello` and a member's proof. Returns the socket and the reply.
+pub(super) fn dial_unconfirmed(site: &TestHost, hello: Hello) -> (TcpStream, Greeting) {
     let stream = TcpStream::connect(&site.id).expect("the site listens");
     let hello = Hello { proof: Some(prove(ProofPurpose::Introduction, site.uuid, &hello)), ..hello };
     let greeting =

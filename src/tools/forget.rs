@@ -1,7 +1,8 @@
 //! `apexkv forget`: clears a stopped node's watermarks for one peer, so that the peer is accepted again.
 //!
 //! A member proves itself by the uuid of its data directory, so logs show only the first 8 digits. A program that
-//! learns a uuid can claim a higher boot counter, after which the peers refuse the real node as a stale copy.
+//! learns a uuid, or a clone, can answer in an absent member's place with a higher boot counter. The peers then refuse
+//! the real node as a stale copy.
 
 use super::output::{EarlyExit, ToolOutput};
 use crate::error::Error;

@@ -6,7 +6,7 @@ use crate::storage::files::membership::Member;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// The peer address that each member advertised in its last handshake.
+/// The peer address that each member's confirmed process advertised in its last handshake.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses(Mutex<BTreeMap<NodeId, String>>);
 
@@ -21,21 +21,29 @@ impl Addresses {
         self.0.lock().clone()
     }
 
-    /// Returns the addresses to try for a member, in order: the one that it advertised, the one in the membership, and
-    /// its id. A `--dial` override replaces all of them.
-    pub(crate) fn of(&self, member: &Member, dial: &BTreeMap<String, String>) -> Vec<String> {
-        if let Some(address) = dial.get(&member.id) {
-            return vec![address.clone()];
-        }
-        let mut addresses = Vec::new();
-        if let Some(advertised) = self.0.lock().get(&member.number) {
-            addresses.push(advertised.clone());
-        }
-        for address in [&member.address, &member.id] {
-            if !addresses.contains(address) {
-                addresses.push(address.clone());
-            }
-        }
-        addresses
+    /// Returns the [`candidates`] for a member.
+    pub(crate) fn of(&self, member: &Member, dial: &BTreeMap<String, String>, claimed: Option<&str>) -> Vec<String> {
+        candidates(member, dial, self.0.lock().get(&member.number).map(String::as_str), claimed)
     }
+}
+
+/// Returns the addresses to try for a member, in order: the one that its confirmed process has `advertised`, the one in
+/// the membership, its id, and the one that an unconfirmed process has `claimed`. `--dial` overrides them all.
+pub(crate) fn candidates(
+    member: &Member,
+    dial: &BTreeMap<String, String>,
+    advertised: Option<&str>,
+    claimed: Option<&str>,
+) -> Vec<String> {
+    if let Some(address) = dial.get(&member.id) {
+        return vec![address.clone()];
+    }
+    let all = [advertised, Some(member.address.as_str()), Some(member.id.as_str()), claimed];
+    let mut addresses = Vec::new();
+    for address in all.into_iter().flatten().map(str::to_owned) {
+        if !addresses.contains(&address) {
+            addresses.push(address);
+        }
+    }
+    addresses
 }

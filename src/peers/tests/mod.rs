@@ -1,6 +1,7 @@
 //! What the links guarantee to the Raft thread, tested between nodes in one process and against misbehaving peers.
 
 mod changes;
+mod clones;
 mod forward;
 mod levels;
 
@@ -71,6 +72,7 @@ fn a_wiped_node_waits_and_can_be_stopped() {
         directory: TempDir::new().expect("a scratch directory"),
         tls: None,
         timing: timing(),
+        running: Mutex::default(),
     };
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {

@@ -1,17 +1,19 @@
 //! Tests with foreign code on both ports: an independent Python client (`tests/python`) checks the wire protocol byte
 //! by byte, and processes that are not members, or only claim to be, connect to the peer port.
 
-use crate::harness::Cluster;
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::tool::tool;
-use apexkv::peers::exchange::{HandshakeError, greet};
+use crate::harness::{Cluster, wait_for};
+use apexkv::net::sockets::Timing;
+use apexkv::peers::exchange::{HandshakeError, greet, receive};
 use apexkv::peers::wire::handshake::{Hello, LinkClass, bare_hello};
 use apexkv::peers::wire::proof::{ProofPurpose, prove};
 use apexkv::raft::{EntryId, NodeId};
 use apexkv::storage::recovery::directory::Identity;
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
+use std::thread;
 
 #[test]
 fn the_wire_protocol_holds_byte_by_byte_for_a_client_in_python() {
@@ -54,7 +56,7 @@ fn uuids_of(cluster: &mut Cluster) -> Vec<u128> {
 }
 
 /// Sends a handshake to `node` as the newest start of the member `id`. `known` is the sender's guess at the uuid of
-/// `node`.
+/// `node`. The sender answers the probes of `node` on `listener`, which must not block.
 fn impersonate(
     cluster: &Cluster,
     node: &Node,
@@ -62,6 +64,7 @@ fn impersonate(
     uuid: u128,
     known: u128,
     link: LinkClass,
+    listener: Option<&TcpListener>,
 ) -> Result<Hello, HandshakeError> {
     let (_, status) = cluster.wait_leader();
     let mut members: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
@@ -81,7 +84,22 @@ fn impersonate(
     };
     let proof = Some(prove(ProofPurpose::Introduction, known, &member));
     let hello = if link == LinkClass::Founding { bare } else { Hello { proof, ..member } };
-    greet(&TcpStream::connect(&node.id).expect("the node listens").into(), hello, &node.id, TIMEOUT)
+    let stream = TcpStream::connect(&node.id).expect("the node listens").into();
+    let target = &node.id;
+    thread::scope(|scope| {
+        let greeting = scope.spawn(|| greet(&stream, hello.clone(), target, TIMEOUT));
+        wait_for("the node replies", TIMEOUT, || {
+            while let Some(Ok((socket, _))) = listener.map(TcpListener::accept) {
+                // The dialer may have given up.
+                let _ = receive(&socket.into(), &Timing::default(), |probe| match probe.link {
+                    LinkClass::Repair if probe.id == *target => Ok(Ok(Hello { link: probe.link, ..hello.clone() })),
+                    _ => Ok(Err(String::new().into())),
+                });
+            }
+            greeting.is_finished().then_some(())
+        });
+        greeting.join().expect("no panic")
+    })
 }
 
 #[test]
@@ -92,7 +110,7 @@ fn unknown_peers_learn_no_uuid_and_a_member_locked_out_by_an_impostor_returns() 
     let mut disclosed = String::new();
     for id in ["unknown:1", &cluster.nodes[0].id, &cluster.nodes[1].id] {
         for link in [LinkClass::Founding, LinkClass::Control, LinkClass::Snapshot, LinkClass::Repair] {
-            match impersonate(&cluster, &cluster.nodes[0], id, 1, 1, link) {
+            match impersonate(&cluster, &cluster.nodes[0], id, 1, 1, link, None) {
                 Err(HandshakeError::Refused(rejection)) => disclosed.push_str(&format!("{rejection:?}")),
                 other => panic!("{id} on a {link:?} link: {other:?}"),
             }
@@ -101,10 +119,18 @@ fn unknown_peers_learn_no_uuid_and_a_member_locked_out_by_an_impostor_returns() 
 
     cluster.nodes[2].stop();
     for deceived in 0..2 {
-        let pose = |known| {
-            impersonate(&cluster, &cluster.nodes[deceived], &cluster.nodes[2].id, uuids[2], known, LinkClass::Control)
+        let pose = |known, listener| {
+            impersonate(
+                &cluster,
+                &cluster.nodes[deceived],
+                &cluster.nodes[2].id,
+                uuids[2],
+                known,
+                LinkClass::Control,
+                listener,
+            )
         };
-        let refused = pose(1);
+        let refused = pose(1, None);
         assert!(
             matches!(
                 &refused,
@@ -112,8 +138,12 @@ fn unknown_peers_learn_no_uuid_and_a_member_locked_out_by_an_impostor_returns() 
             ),
             "{refused:?}"
         );
-        let welcome = pose(uuids[deceived]);
-        assert!(welcome.is_ok(), "two uuids are all that a member needs: {welcome:?}");
+        let elsewhere = pose(uuids[deceived], None);
+        assert!(matches!(elsewhere, Err(HandshakeError::Refused(_))), "{elsewhere:?}");
+        let listener = wait_for("the port is free", TIMEOUT, || TcpListener::bind(&cluster.nodes[2].id).ok());
+        listener.set_nonblocking(true).expect("the socket is open");
+        let welcome = pose(uuids[deceived], Some(&listener));
+        assert!(welcome.is_ok(), "two uuids and the address are all that a member needs: {welcome:?}");
     }
     cluster.nodes[2].start();
     cluster.nodes[2].wait_logged("runs on an old copy of its data directory");

@@ -260,6 +260,28 @@ fn a_copy_that_runs_beside_the_original_stays_out() {
     twin.kill();
 }
 
+/// The clone first has the original's settings, and then an address of its own and a higher boot counter.
+#[test]
+fn a_clone_is_refused_and_its_original_still_counts() {
+    let mut cluster = Cluster::steady(3);
+    let cloned = follower(&cluster);
+    let other = (cloned + 1) % 3;
+    cluster.wait_acknowledged(cluster.wait_leader().0);
+    cluster.nodes[cloned].stop();
+    let mut clone = twin(&cluster, cloned);
+    copy_directory(&cluster.nodes[cloned].data, &clone.data);
+    clone.start();
+    clone.wait_logged("counts only once it answers at its address");
+    clone.kill();
+    cluster.nodes[cloned].start();
+    cluster.wait_caught_up(cluster.wait_leader().0);
+    clone.flags.push(format!("--advertise-peer=127.0.0.1:{}", cluster.spare_port(0)));
+    clone.start();
+    clone.wait_logged("runs twice");
+    cluster.nodes[other].kill();
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the original still counts");
+}
+
 /// The copy predates the cluster's growth, so it knows no other member.
 #[test]
 fn an_old_copy_from_when_a_node_was_alone_does_not_lead() {

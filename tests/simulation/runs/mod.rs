@@ -5,11 +5,13 @@
 //! | `swarm` | the tests that run many seeds |
 //! | `schedules` | hand-written schedules |
 //! | `busy` | schedules of busy machines and frozen leaders |
+//! | `clones` | seeds in which machines are cloned and members move |
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
 //! | `counts`, `report` | statistics, and how they are printed |
 
 mod busy;
+mod clones;
 pub(crate) mod counts;
 mod failovers;
 pub(crate) mod report;
