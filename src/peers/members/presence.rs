@@ -101,8 +101,8 @@ fn probe(member: &impl RemoteMember, claimed: &str) -> Result<String, Unconfirme
         let answer = member.greet(&address);
         was_linked |= member.is_linked();
         match answer {
-            // A failure at the first address does not show that the member has left. A busy leader refuses most probes,
-            // because this node's acknowledgements overtake the hello, which then looks rolled back.
+            // A failure at the first address does not show that the member has left. A busy leader of 0.4.0 refuses
+            // most probes, because this node's acknowledgements overtake the hello, which then looks rolled back.
             Ok(welcome) if was_linked && !is_first(member, &address) && !is_confirmed(member, &welcome) => {
                 return Err(Unconfirmed::StillLinked);
             }

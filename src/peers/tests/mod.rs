@@ -306,6 +306,28 @@ fn the_watermark_of_a_peer_survives_a_restart() {
 }
 
 #[test]
+fn acknowledgements_that_overtake_a_hello_refuse_no_bulk_link_or_probe() {
+    let (mut sites, bootstrap) = sites(2);
+    sites[0].timing = long_timeouts();
+    let a = sites[0].start(1, &bootstrap);
+    let last = EntryId { term: 5, index: 8 };
+    let hello = |link, boot| Hello { term: 5, last, ..sites[1].hello(&bootstrap, link, boot, 1) };
+    let control = welcomed(&sites[0], &bootstrap, hello(LinkClass::Control, 1));
+    a.wait_up(NodeId(2));
+    let matched = vec![(NodeId(2), EntryId { term: 5, index: 9 })];
+    a.position.publish(Arc::new(Position { matched, ..Position::default() }));
+    for link in [LinkClass::Bulk, LinkClass::Repair] {
+        drop(welcomed(&sites[0], &bootstrap, hello(link, 1)));
+        assert!(refused(&sites[0], hello(link, 2)).contains("rolled back"));
+    }
+    assert!(refused(&sites[0], Hello { term: 4, ..hello(LinkClass::Bulk, 1) }).contains("rolled back"));
+    assert!(refused(&sites[0], hello(LinkClass::Control, 1)).contains("rolled back"));
+    drop(control);
+    a.wait_link(NodeId(2), LinkChange::Down);
+    assert!(refused(&sites[0], hello(LinkClass::Bulk, 1)).contains("rolled back"));
+}
+
+#[test]
 fn the_term_of_a_message_is_remembered() {
     let (sites, bootstrap) = sites(2);
     let a = sites[0].start(1, &bootstrap);
