@@ -12,6 +12,7 @@ use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::faults::injected::planned_stops;
 use crate::faults::nemesis::Nemesis;
 use crate::faults::schedule::{Fault, FaultType, schedule};
+use crate::load::redis::queues::findings::QueueFindings;
 use crate::load::session::LoadSettings;
 use crate::load::survivors;
 use crate::load::threads::Load;
@@ -20,6 +21,7 @@ use crate::stop::Stop;
 use crate::timeline::page::Heading;
 use crate::tls;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 /// Default of `--mixed`.
 const MIXED_CLIENTS: u16 = 4;
@@ -145,6 +147,12 @@ fn inject_and_verify(
     // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
     let settled = outcome.and_then(|()| scratch.wait_ready(stop));
     let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, injected, &heading)?;
+    if evidence.queues.as_ref().is_some_and(QueueFindings::has_lost_jobs) {
+        // Also for an excused loss: only the nodes' logs can confirm the excuse.
+        scratch.keep_folder();
+        let origin = humantime::format_rfc3339_millis(SystemTime::now() - started.elapsed());
+        screen.line(format_args!("Lost jobs: 0 s is {origin} in the logs in {}", scratch.folder().display()));
+    }
     // The drill replaces the data, which is the evidence of a violation.
     let is_sound = settled? && verdict.exit_code() == EXIT_OK;
     if is_sound && let Some(backup) = backup {

@@ -90,6 +90,8 @@ fn queues(found: &QueueFindings) -> Option<Value> {
             "delivered": counts.delivered,
             "repeated": counts.repeated,
             "lost": counts.lost,
+            "timeouts": counts.timeouts,
+            "late": counts.late,
             "longest": counts.longest,
         })
     };
@@ -97,6 +99,7 @@ fn queues(found: &QueueFindings) -> Option<Value> {
     Some(json!({
         "blmove": found.blmove.map(jobs),
         "brpop": found.brpop.map(jobs),
+        "excused_losses": found.excused_losses,
         "collections": {
             "updates": mirror.updates,
             "replaced": mirror.replacements,

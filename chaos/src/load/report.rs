@@ -425,6 +425,9 @@ fn queues_row(findings: &QueueFindings) -> Option<ReportRow> {
     }
     if let Some(counts) = findings.brpop {
         lines.push(jobs("BRPOP", counts));
+        if counts.timeouts > 0 {
+            lines.push(format!("  {} pops timed out, and {} of them got a job later", counts.timeouts, counts.late));
+        }
     }
     let updates = grouped(mirror.updates);
     let replacements = grouped(mirror.replacements);
@@ -435,7 +438,8 @@ fn queues_row(findings: &QueueFindings) -> Option<ReportRow> {
         lines.push(format!("at rest: {} orphaned elements, {} receipts", left.orphaned_elements, left.receipts));
     }
     let violations = findings.violations.list();
-    lines.extend_from_slice(violations);
+    let texts = findings.excused_losses.iter().take(LISTED_MAX).chain(violations);
+    lines.extend(texts.flat_map(|text| text.lines()).map(str::to_owned));
     Some(ReportRow { label: "Queues", lines, is_bad: !violations.is_empty() })
 }
 

@@ -11,7 +11,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::io::{BufReader, Error, ErrorKind, Result, Write};
+use std::io::{BufRead, BufReader, Error, ErrorKind, Result, Write};
+use std::net::Shutdown;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -36,6 +37,8 @@ pub(super) struct RedisConnection {
     awaits_long_reply: bool,
     /// Whether the last command that was sent is a blocking one.
     may_be_blocked: bool,
+    /// Whether this client has closed its sending side.
+    has_hung_up: bool,
     /// When the node last refused a command.
     refused_at: Option<Instant>,
     /// When each unanswered command was sent.
@@ -53,6 +56,7 @@ impl RedisConnection {
             follows_closed_port: false,
             awaits_long_reply: false,
             may_be_blocked: false,
+            has_hung_up: false,
             refused_at: None,
             sent: VecDeque::new(),
             unknown: Vec::new(),
@@ -126,6 +130,32 @@ impl RedisConnection {
         self.receive_last(commands.len())
     }
 
+    /// Sends one command. At the timeout, closes the sending side, and waits once more for the reply or for the end of
+    /// the connection.
+    pub(super) fn call_or_hang_up(&mut self, command: &[&str]) -> Result<RedisReply> {
+        self.send(&[command])?;
+        match self.stream.fill_buf() {
+            Err(error) if is_timeout(&error) => self.hang_up(),
+            Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+            _ => {}
+        }
+        self.receive()
+    }
+
+    fn hang_up(&mut self) {
+        let socket = match self.stream.get_ref() {
+            Transport::Plain(socket) => socket,
+            Transport::Tls(stream) => &stream.sock,
+        };
+        // Ignore errors: the node may have just closed the connection, after a reply that can still be read.
+        let _ = socket.shutdown(Shutdown::Write);
+        self.has_hung_up = true;
+    }
+
+    pub(super) fn has_hung_up(&self) -> bool {
+        self.has_hung_up
+    }
+
     /// Like [`RedisConnection::call`], for a read whose reply may reach 64 KiB. A follower passes such a reply on as it
     /// arrives, and so has to close the connection if the leader fails in the middle of it.
     pub(super) fn call_for_long_reply(&mut self, commands: &[&[&str]]) -> Result<RedisReply> {
@@ -138,7 +168,11 @@ impl RedisConnection {
 
 /// Whether the node has ended the connection, and not the client after a timeout or a malformed reply.
 pub(super) fn is_closed_by_node(error: &Error) -> bool {
-    !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData)
+    !is_timeout(error) && error.kind() != ErrorKind::InvalidData
+}
+
+pub(super) fn is_timeout(error: &Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
 /// Collects what a group of clients has found.
@@ -218,7 +252,9 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                 if let Err(error) = stepped {
                     self.check_error(&error);
                     let is_excused = !is_closed_by_node(&error) || connection.may_be_closed();
-                    closed_by = if is_excused { None } else { connection.run_id };
+                    closed_by = if is_excused { None } else { connection.run_id.take() };
+                    // An open socket would accept a late reply, which the node then takes as delivered.
+                    drop(connection);
                     // A starting node accepts and closes at once. Clients that spin would take all CPU time from it.
                     std::thread::sleep(CONNECT_PAUSE);
                     break;

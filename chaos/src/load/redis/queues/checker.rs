@@ -8,6 +8,7 @@
 //!   find a fault.
 
 use super::findings::{Anomaly, JobCounts};
+use super::losses::{self, FailedPop, JudgedLosses, Loss};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -91,13 +92,21 @@ struct Job {
     popped: Option<Range<u64>>,
 }
 
+impl Job {
+    fn is_undelivered(&self) -> bool {
+        self.pushed == Pushed::Acknowledged && self.stage == JobStage::Queued
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct JobChecker {
     pop: Pop,
     /// The jobs of each producer, by number.
     jobs: Vec<Vec<Job>>,
-    /// For each consumer, the pops without a reply that no job accounts for yet.
+    /// For each consumer, the BLMOVEs without a reply that no job accounts for yet.
     unanswered: BTreeMap<usize, u64>,
+    /// Only of BRPOP.
+    failed_pops: Vec<FailedPop>,
     counts: JobCounts,
     anomalies: Vec<Anomaly>,
 }
@@ -105,7 +114,14 @@ pub(super) struct JobChecker {
 impl JobChecker {
     pub(super) fn new(pop: Pop, producers: usize) -> JobChecker {
         let jobs = (0..producers).map(|_| Vec::new()).collect();
-        JobChecker { pop, jobs, unanswered: BTreeMap::new(), counts: JobCounts::default(), anomalies: Vec::new() }
+        JobChecker {
+            pop,
+            jobs,
+            unanswered: BTreeMap::new(),
+            failed_pops: Vec::new(),
+            counts: JobCounts::default(),
+            anomalies: Vec::new(),
+        }
     }
 
     /// Creates the jobs of a push before it is sent, because a consumer may get them before the producer gets its
@@ -131,9 +147,19 @@ impl JobChecker {
         self.counts.longest = self.counts.longest.max(length);
     }
 
-    /// Records a pop that may have taken a job from the queue without telling the consumer.
+    /// Records a BLMOVE that may have taken a job from the queue without telling the consumer.
     pub(super) fn pop_unanswered(&mut self, consumer: usize) {
         *self.unanswered.entry(consumer).or_default() += 1;
+    }
+
+    pub(super) fn brpop_failed(&mut self, pop: FailedPop) {
+        self.failed_pops.push(pop);
+    }
+
+    /// Counts a BRPOP that has timed out. `got_job` says whether a job arrived afterwards.
+    pub(super) fn brpop_timed_out(&mut self, got_job: bool) {
+        self.counts.timeouts += 1;
+        self.counts.late += u64::from(got_job);
     }
 
     fn identify(&self, payload: &str) -> Result<JobId, String> {
@@ -221,14 +247,28 @@ impl JobChecker {
     }
 
     fn undelivered(&self) -> impl Iterator<Item = JobId> {
-        self.all()
-            .filter(|(_, job)| job.pushed == Pushed::Acknowledged && job.stage == JobStage::Queued)
-            .map(|(id, _)| id)
+        self.all().filter(|(_, job)| job.is_undelivered()).map(|(id, _)| id)
     }
 
     /// Returns whether every acknowledged job has been delivered.
     pub(super) fn is_complete(&self) -> bool {
         self.undelivered().next().is_none()
+    }
+
+    /// Judges the undelivered jobs. They are lost only if the queue has been drained.
+    pub(super) fn losses(&self) -> JudgedLosses {
+        let mut lost = Vec::new();
+        for (producer, jobs) in self.jobs.iter().enumerate() {
+            let mut overtaken_at: Option<u64> = None;
+            for (number, job) in jobs.iter().enumerate().rev() {
+                if job.is_undelivered() {
+                    lost.push(Loss { job: JobId { producer, number }.to_string(), pushed_at: job.sent, overtaken_at });
+                } else if let Some(popped) = &job.popped {
+                    overtaken_at = Some(overtaken_at.unwrap_or(u64::MAX).min(popped.end));
+                }
+            }
+        }
+        losses::judge(lost, &self.failed_pops)
     }
 
     /// Checks the whole history. `is_drained` says that the queue and the processing lists were found empty at the end.
@@ -247,13 +287,7 @@ impl JobChecker {
         }
         if is_drained {
             counts.lost = self.undelivered().count() as u64;
-            // Redelivery ends at the socket: a reply that was written after the consumer stopped waiting is gone.
-            let excused = if self.pop == Pop::Brpop { self.unanswered.values().sum() } else { 0 };
-            if counts.lost > excused
-                && let Some(id) = self.undelivered().next()
-            {
-                violations.push(format!("{} acknowledged jobs were never delivered, such as {id}", counts.lost));
-            }
+            violations.extend(self.losses().violations);
             if let Some(id) = first(|job| matches!(job.stage, JobStage::Held(_))) {
                 violations.push(format!("{id} vanished from its processing list"));
             }

@@ -36,7 +36,11 @@ fn run_queues(session: &LoadSession, pops: &[Pop]) -> QueueFindings {
     let settled = run_clients(session, &shared, &queues).and_then(|()| rest::settle(&session.settings, &queues));
     let mut findings = std::mem::take(&mut *shared.lock());
     for queue in queues {
-        let (counts, violations, anomalies) = queue.checker.into_inner().finish(settled.is_ok());
+        let checker = queue.checker.into_inner();
+        if settled.is_ok() {
+            findings.excused_losses.extend(checker.losses().excused);
+        }
+        let (counts, violations, anomalies) = checker.finish(settled.is_ok());
         match queue.pop {
             Pop::Blmove => findings.blmove = Some(counts),
             Pop::Brpop => findings.brpop = Some(counts),

@@ -48,6 +48,11 @@ fn probe_once(session: &LoadSession, endpoint: &str) -> Result<Support> {
         let reply = connection.call(&[&["CONFIG", "SET", REDELIVERY, "yes"]])?;
         return if reply.is_ok() { Ok(Support::Redelivery) } else { Err(reply.into_error()) };
     }
+    applied_support(&mut connection)
+}
+
+/// Reads the setting of the connection's node, which may lag behind the leader.
+pub(super) fn applied_support(connection: &mut RedisConnection) -> Result<Support> {
     match connection.call(&[&["CONFIG", "GET", REDELIVERY]])? {
         RedisReply::List(pair) if pair.last() == Some(&RedisReply::Text("yes".to_owned())) => Ok(Support::Redelivery),
         RedisReply::List(_) => Ok(Support::Collections),

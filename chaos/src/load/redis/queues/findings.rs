@@ -21,6 +21,10 @@ pub(crate) struct JobCounts {
     pub(crate) repeated: u64,
     /// Acknowledged jobs that no consumer got.
     pub(crate) lost: u64,
+    /// Pops that had no reply in time. Counted only for BRPOP.
+    pub(crate) timeouts: u64,
+    /// Jobs that arrived after their pop's timeout. A worker that no longer reads would have lost these jobs.
+    pub(crate) late: u64,
     /// The greatest length of the queue.
     pub(crate) longest: u64,
 }
@@ -61,6 +65,8 @@ pub(crate) struct QueueFindings {
     pub(crate) skipped: Vec<String>,
     /// The last error, if the workloads could not start, or the queues could not be drained.
     pub(crate) failure: Option<String>,
+    /// Each lost job that an abandoned pop excuses, with that pop.
+    pub(crate) excused_losses: Vec<String>,
     pub(crate) anomalies: Vec<Anomaly>,
     /// When a client lost its connection or met an outage. This reveals faults that the tool did not inject.
     pub(crate) disruptions: Vec<Range<Duration>>,
@@ -83,6 +89,10 @@ impl QueueFindings {
                 self.report(format!("{text}, although there was no fault at {:.1} s", during.start.as_secs_f64()));
             }
         }
+    }
+
+    pub(crate) fn has_lost_jobs(&self) -> bool {
+        self.blmove.iter().chain(&self.brpop).any(|jobs| jobs.lost > 0)
     }
 
     /// Describes a workload that never succeeded and therefore proves nothing, if there is one.

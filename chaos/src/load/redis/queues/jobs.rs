@@ -1,8 +1,10 @@
 //! The producers and consumers of a queue. Each node has one of each, and they are numbered like the nodes.
 
 use super::checker::{JobChecker, Pop, Pushed};
+use super::features::{Support, applied_support};
 use super::findings::QueueFindings;
-use crate::load::redis::connection::{Findings, RedisClient, RedisConnection};
+use super::losses::{FailedPop, PopFailure};
+use crate::load::redis::connection::{Findings, RedisClient, RedisConnection, is_timeout};
 use crate::load::redis::reply::RedisReply;
 use crate::load::session::LoadSession;
 use parking_lot::Mutex;
@@ -103,7 +105,13 @@ impl<'a> Queue<'a> {
     /// Takes jobs until the session ends.
     pub(super) fn consume(&self, client: &mut RedisClient<'_, QueueFindings>) {
         let mut has_failed = false;
+        // A node pops without a receipt until the node has applied the setting.
+        let mut awaits_setting = self.pop == Pop::Brpop;
         client.repeat(|client, connection| {
+            if awaits_setting {
+                awaits_setting = applied_support(connection)? != Support::Redelivery;
+                return Ok(());
+            }
             let taken = if self.pop == Pop::Blmove && (has_failed || client.random.random_ratio(1, RECOVERY_ODDS)) {
                 self.recover(connection, client.node)
             } else {
@@ -135,24 +143,15 @@ impl<'a> Queue<'a> {
 
     /// Waits for a job and acknowledges it. Returns the number of jobs, or `None` if a command failed.
     fn take(&self, connection: &mut RedisConnection, consumer: usize, timeout: &str) -> Result<Option<usize>> {
+        if connection.has_hung_up() {
+            return Err(ErrorKind::TimedOut.into());
+        }
         let sent = self.session.microseconds();
         let reply = match self.pop {
-            Pop::Blmove => {
-                self.call(connection, &["BLMOVE", &self.key, &self.processing_list(consumer), "RIGHT", "LEFT", timeout])
-            }
-            Pop::Brpop => self.call(connection, &["BRPOP", &self.key, timeout]),
+            Pop::Blmove => self.blmove(connection, consumer, timeout)?,
+            Pop::Brpop => self.brpop(connection, consumer, timeout)?,
         };
         let time = sent..self.session.microseconds();
-        let is_unanswered = match (&reply, self.pop) {
-            (Ok(RedisReply::Unknown) | Err(_), Pop::Blmove) => true,
-            // The receipt covers every failure of the cluster, but not a consumer that stops waiting.
-            (Err(error), Pop::Brpop) => matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut),
-            (Ok(_), _) => false,
-        };
-        if is_unanswered {
-            self.checker.lock().pop_unanswered(consumer);
-        }
-        let reply = reply?;
         let payload = match (&reply, reply.texts().as_deref(), self.pop) {
             (RedisReply::Nil, ..) => return Ok(Some(0)),
             (RedisReply::Text(payload), _, Pop::Blmove) => payload.as_str(),
@@ -168,6 +167,40 @@ impl<'a> Queue<'a> {
             Pop::Brpop => true,
         };
         Ok(is_done.then_some(1))
+    }
+
+    fn blmove(&self, connection: &mut RedisConnection, consumer: usize, timeout: &str) -> Result<RedisReply> {
+        let reply =
+            self.call(connection, &["BLMOVE", &self.key, &self.processing_list(consumer), "RIGHT", "LEFT", timeout]);
+        if matches!(reply, Ok(RedisReply::Unknown) | Err(_)) {
+            self.checker.lock().pop_unanswered(consumer);
+        }
+        reply
+    }
+
+    /// Redelivery ends at the socket, so a reply that arrives after the timeout holds the only copy of its job. Reading
+    /// that reply shows exactly which job the timeout has cost.
+    fn brpop(&self, connection: &mut RedisConnection, consumer: usize, timeout: &str) -> Result<RedisReply> {
+        let sent = self.session.microseconds();
+        let reply = connection.call_or_hang_up(&["BRPOP", &self.key, timeout]);
+        let during = sent..self.session.microseconds();
+        let failure = match &reply {
+            Ok(RedisReply::Nil | RedisReply::List(_)) => None,
+            Ok(error) => Some(PopFailure::Error(format!("{error:?}"))),
+            Err(error) if is_timeout(error) => Some(PopFailure::Abandoned),
+            Err(error) => Some(PopFailure::Error(error.to_string())),
+        };
+        if failure.is_some() || connection.has_hung_up() {
+            self.findings.lock().disruptions.push(Duration::from_micros(sent)..Duration::from_micros(during.end));
+        }
+        let mut checker = self.checker.lock();
+        if connection.has_hung_up() {
+            checker.brpop_timed_out(matches!(reply, Ok(RedisReply::List(_))));
+        }
+        if let Some(failure) = failure {
+            checker.brpop_failed(FailedPop { consumer, during, failure });
+        }
+        reply
     }
 
     /// Acknowledges the jobs in a processing list. Returns their number, or `None` if a command failed.

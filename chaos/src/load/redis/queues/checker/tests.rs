@@ -1,4 +1,5 @@
 use super::*;
+use crate::load::redis::queues::losses::PopFailure;
 
 const BOTH: [Pop; 2] = [Pop::Blmove, Pop::Brpop];
 
@@ -52,18 +53,55 @@ fn an_acknowledged_job_is_lost_once_the_queue_is_drained() {
     for pop in BOTH {
         let (counts, violations, _) = pushed(pop, &[Pushed::Acknowledged; 2]).finish(true);
         assert_eq!(counts.lost, 2);
-        assert_eq!(violations, ["2 acknowledged jobs were never delivered, such as job 0 of producer 1"]);
+        assert_eq!(violations.len(), 2);
+        assert!(violations.concat().contains("job 0 of producer 1 was never delivered"), "{violations:?}");
         assert_eq!(pushed(pop, &[Pushed::Acknowledged]).finish(false).1, [""; 0]);
     }
 }
 
-#[test]
-fn a_brpop_that_the_consumer_gave_up_excuses_one_loss() {
-    for (pop, jobs, violations) in [(Pop::Brpop, 1, 0), (Pop::Brpop, 2, 1), (Pop::Blmove, 1, 1)] {
-        let mut checker = pushed(pop, &vec![Pushed::Acknowledged; jobs]);
-        checker.pop_unanswered(0);
-        assert_eq!(checker.finish(true).1.len(), violations, "{pop:?}, {jobs} jobs");
+/// Returns a checker with one lost job for each pair of seconds: when the job was pushed, and when it was overtaken.
+fn with_losses(losses: &[(u64, u64)], pops: &[(u64, u64)], failure: &PopFailure) -> JobChecker {
+    const SECOND: u64 = 1_000_000;
+    let mut checker = JobChecker::new(Pop::Brpop, losses.len());
+    for (producer, (pushed, overtaken)) in losses.iter().enumerate() {
+        let ids = checker.create(producer, 2, pushed * SECOND);
+        checker.pushed(&ids, Pushed::Acknowledged);
+        assert_eq!(checker.popped(0, &ids[1].payload(), pushed * SECOND..overtaken * SECOND), Ok(()));
     }
+    for (start, end) in pops {
+        checker.brpop_failed(FailedPop { consumer: 1, during: start * SECOND..end * SECOND, failure: failure.clone() });
+    }
+    checker
+}
+
+#[test]
+fn each_loss_needs_its_own_abandoned_pop_while_the_job_was_queued() {
+    let violations = |losses: &[(u64, u64)], pops: &[(u64, u64)]| {
+        with_losses(losses, pops, &PopFailure::Abandoned).finish(true).1.len()
+    };
+    assert_eq!(violations(&[(30, 32)], &[(11, 31)]), 0);
+    assert_eq!(violations(&[(30, 32)], &[(9, 29), (33, 53)]), 1);
+    assert_eq!(violations(&[(30, 32), (30, 32)], &[(11, 31), (33, 53)]), 1);
+    assert_eq!(violations(&[(30, 60), (30, 32)], &[(11, 31), (33, 53)]), 0);
+    assert_eq!(violations(&[(30, 32), (40, 42)], &[(21, 41), (11, 31)]), 0);
+    let mut moved = pushed(Pop::Blmove, &[Pushed::Acknowledged]);
+    moved.pop_unanswered(0);
+    assert_eq!(moved.finish(true).1.len(), 1);
+}
+
+#[test]
+fn a_loss_is_reported_with_the_pops_that_failed_at_the_time() {
+    let judge = |failure| with_losses(&[(30, 32)], &[(1, 2), (11, 31)], &failure).losses();
+    let loss = "job 0 of producer 1 was never delivered: pushed at 30.000 s, gone by 32.000 s";
+    let pop = "the pop at node 2 from 11.000 s to 31.000 s";
+    assert_eq!(
+        judge(PopFailure::Error("reset".to_owned())).violations,
+        [format!("{loss}\n  pops that failed in that time: 1\n  {pop}: reset")]
+    );
+    assert_eq!(
+        judge(PopFailure::Abandoned).excused,
+        [format!("{loss}\n  excused by {pop}: abandoned by its consumer")]
+    );
 }
 
 #[test]

@@ -1,0 +1,93 @@
+//! Matches each lost job with an abandoned pop that may have taken the job, and describes the evidence. No I/O. Times
+//! are microseconds since the start of the run.
+
+use std::ops::Range;
+
+/// How many failed pops the description of a loss lists.
+const LISTED_MAX: usize = 8;
+
+/// A pop that returned neither a job nor nil.
+#[derive(Clone, Debug)]
+pub(super) struct FailedPop {
+    pub(super) consumer: usize,
+    pub(super) during: Range<u64>,
+    pub(super) failure: PopFailure,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum PopFailure {
+    /// The consumer stopped waiting for a silent node. Redelivery ends at the socket, so this may lose one job.
+    Abandoned,
+    /// The node sent an error or ended the connection. Redelivery covers this.
+    Error(String),
+}
+
+/// An acknowledged job that no consumer got.
+#[derive(Debug)]
+pub(super) struct Loss {
+    pub(super) job: String,
+    pub(super) pushed_at: u64,
+    /// When a consumer first got a later job of the same producer. The lost job had left the queue by then.
+    pub(super) overtaken_at: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct JudgedLosses {
+    pub(super) excused: Vec<String>,
+    pub(super) violations: Vec<String>,
+}
+
+impl FailedPop {
+    fn describe(&self) -> String {
+        let failure = match &self.failure {
+            PopFailure::Abandoned => "abandoned by its consumer",
+            PopFailure::Error(text) => text,
+        };
+        let Range { start, end } = self.during;
+        format!("the pop at node {} from {} to {}: {failure}", self.consumer + 1, seconds(start), seconds(end))
+    }
+}
+
+impl Loss {
+    fn gone_by(&self) -> u64 {
+        self.overtaken_at.unwrap_or(u64::MAX)
+    }
+
+    fn overlaps(&self, pop: &FailedPop) -> bool {
+        self.pushed_at <= pop.during.end && pop.during.start <= self.gone_by()
+    }
+
+    fn describe(&self) -> String {
+        let gone_by = self.overtaken_at.map_or_else(|| "the end".to_owned(), seconds);
+        format!("{} was never delivered: pushed at {}, gone by {gone_by}", self.job, seconds(self.pushed_at))
+    }
+
+    /// Lists the last pops that failed while the job may have been in the queue.
+    fn describe_with_suspects(&self, pops: &[FailedPop]) -> String {
+        let suspects: Vec<&FailedPop> = pops.iter().filter(|pop| self.overlaps(pop)).collect();
+        let mut lines = vec![self.describe(), format!("pops that failed in that time: {}", suspects.len())];
+        lines.extend(suspects[suspects.len().saturating_sub(LISTED_MAX)..].iter().map(|pop| pop.describe()));
+        lines.join("\n  ")
+    }
+}
+
+fn seconds(microseconds: u64) -> String {
+    format!("{:.3} s", microseconds as f64 / 1e6)
+}
+
+/// Each abandoned pop excuses at most one loss. Pairing the earliest ends first excuses as many losses as possible.
+pub(super) fn judge(mut losses: Vec<Loss>, pops: &[FailedPop]) -> JudgedLosses {
+    let mut unmatched: Vec<&FailedPop> = pops.iter().filter(|pop| pop.failure == PopFailure::Abandoned).collect();
+    unmatched.sort_by_key(|pop| pop.during.end);
+    losses.sort_by_key(Loss::gone_by);
+    let mut judged = JudgedLosses::default();
+    for loss in losses {
+        if let Some(position) = unmatched.iter().position(|pop| loss.overlaps(pop)) {
+            let pop = unmatched.remove(position);
+            judged.excused.push(format!("{}\n  excused by {}", loss.describe(), pop.describe()));
+        } else {
+            judged.violations.push(loss.describe_with_suspects(pops));
+        }
+    }
+    judged
+}
