@@ -20,7 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .DEFAULT_GOAL := help
 .PHONY: help cargo python build test lint check root-test proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
-.PHONY: audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
+.PHONY: healing-test audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
 .PHONY: kubernetes-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
@@ -51,7 +51,7 @@ help-all:
 	@echo '  lint               only the format and the lints'
 	@echo '  lint-js            lint the JavaScript of the status page; downloads Biome from conda-forge'
 	@echo '  audit              check the dependencies for security advisories; needs the network'
-	@echo '  proof              make test and make differential; the long tests try all their cases instead of a sample'
+	@echo '  proof              make test, differential and healing-test; the long tests try all their cases instead of a sample'
 	@echo '  sanitize           the tests of C and unsafe code under AddressSanitizer, with SCRIPTS=1000 generated Lua scripts'
 	@echo '  sanitize-quick     a sample of those tests under valgrind, without another build'
 	@echo '  root-test          the tests that need root'
@@ -68,6 +68,7 @@ help-all:
 	@echo 'Inject faults:'
 	@echo '  chaos              loop writes on the running cluster until Ctrl-C, then verify'
 	@echo '  faults             break a cluster of its own in every way for 30 s, then check the history; report in target/faults.html'
+	@echo '  healing-test       break 3 and 5 nodes whose disks stay 60 % full: as root, or where user namespaces are allowed'
 	@echo '  failover           kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
 	@echo '  sim                simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
 	@echo '                     with CHANGES=1 machines also come, go and are replaced'
@@ -168,7 +169,7 @@ check: lint
 	@$(MAKE) --no-print-directory test
 
 proof: cargo
-	@APEXKV_THOROUGH=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true $(MAKE) --no-print-directory test differential \
+	@APEXKV_THOROUGH=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true $(MAKE) --no-print-directory test differential healing-test \
 	SEED=$(or $(SEED),$$(date +%s))
 
 root-test: cargo
@@ -365,6 +366,12 @@ sanitize-quick: cargo
 fulldisk: cargo
 	@APEXKV_SMALL_DISKS=mounted unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
 	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
+
+# It uses the programs that `make proof` has built anyway, or those in NEW=DIR.
+healing-test: $(if $(NEW),,differential-build)
+	@for nodes in 3 5; do unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
+	$(or $(NEW),$(BUILD)/debug)/apexkv-chaos run --small-disks --nodes $$nodes --faults all --rate 200 --duration 1m \
+	--scratch-in $(SCRATCH) $(SEED:%=--seed %) $(ARGS) || exit 1; done
 
 sharding-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/sharding/nutcracker.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)

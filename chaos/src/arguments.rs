@@ -249,6 +249,10 @@ pub(crate) struct RunArguments {
     /// restore it. Needs apexkv-client beside the server
     #[arg(long, conflicts_with = "endpoints")]
     pub(crate) backup: bool,
+    /// Give each node a disk of 128 MiB in memory, keep it 60 % full, and let followers miss the retained log. Needs
+    /// the right to mount, and at least 3 nodes
+    #[arg(long, conflicts_with_all = ["endpoints", "backup", "etcd"])]
+    pub(crate) small_disks: bool,
     /// Load and check this running cluster instead of a scratch cluster, without faults
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
     #[arg(conflicts_with_all = ["nodes", "keep", "scratch_in", "faults", "tls", "read_leases"])]

@@ -4,6 +4,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `members` | ids, addresses, data directories and command lines |
+//! | [`disks`] | a small file system for each node |
 //! | `ports` | checks and finds free ports |
 //! | `process` | starts, signals and stops the processes of one cluster |
 //! | [`network`] | proxies between the nodes, which can hold back data, delay it or break connections |
@@ -11,6 +12,7 @@
 //! | [`scratch`] | a temporary cluster for one run, built from all of the above |
 //! | [`status`] | queries the STATUS of nodes and finds the leader |
 
+pub(crate) mod disks;
 mod members;
 pub(crate) mod network;
 mod ports;

@@ -1,6 +1,7 @@
 //! A scratch cluster: a temporary cluster for one run, on free ports and in a new directory. At the end the nodes are
 //! stopped and the directory is removed, unless the run failed or the user asked to keep it.
 
+use super::disks::SmallDisks;
 use super::members::NodeConfig;
 use super::network::{Direction, LinkFault, Network};
 use super::{
@@ -18,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// Timeout for all nodes to start, agree on a leader and catch up with it.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 /// How many lines of a dead node's output an error message includes.
 const LAST_LINES: usize = 8;
@@ -32,12 +33,21 @@ pub(crate) struct CatchUp {
     target: Option<u64>,
 }
 
+/// What a scratch cluster has besides its nodes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Equipment {
+    /// Proxies between the nodes, so that link faults can be injected.
+    pub(crate) network: bool,
+    pub(crate) small_disks: bool,
+}
+
 /// A temporary cluster. Dropping it kills the nodes and, unless `keep` is set, removes the directory.
 pub(crate) struct ScratchCluster {
     cluster: LocalCluster,
     _port_claims: Vec<ports::PortClaim>,
     /// Present if the nodes reach each other through proxies.
     network: Option<Network>,
+    disks: SmallDisks,
     folder: PathBuf,
     keep: bool,
     /// The nodes that are allowed to exit because they are being stopped, or removed from the cluster.
@@ -49,15 +59,15 @@ pub(crate) struct ScratchCluster {
 impl ScratchCluster {
     /// Finds ports, creates the directory and starts all nodes. A second Ctrl-C kills them and removes the directory.
     pub(crate) fn start(arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
-        ScratchCluster::start_nodes(false, arguments, stop)
+        ScratchCluster::start_with(Equipment::default(), arguments, stop)
     }
 
-    /// Like [`Self::start`], but puts proxies between the nodes so that link faults can be injected.
-    pub(crate) fn start_with_network(arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
-        ScratchCluster::start_nodes(true, arguments, stop)
-    }
-
-    fn start_nodes(with_network: bool, arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
+    /// Like [`Self::start`], with the means for further faults.
+    pub(crate) fn start_with(
+        equipment: Equipment,
+        arguments: &ScratchArguments,
+        stop: &Stop,
+    ) -> Result<ScratchCluster, Error> {
         let server = server_binary(arguments.server.as_deref())?;
         let (ports, port_claims) = ports::find_free(usize::from(arguments.nodes))?;
         let folder = create_scratch_dir(arguments)?;
@@ -73,11 +83,18 @@ impl ScratchCluster {
             tls::enable(&certs)?;
             tls::log_in("root", read_secret(&certs.join("root.secret")).map_err(Error::Failed)?);
         }
-        let network = if with_network { Some(connect_through_network(&mut members)?) } else { None };
+        let network = if equipment.network { Some(connect_through_network(&mut members)?) } else { None };
+        let mounted =
+            if equipment.small_disks { SmallDisks::mount(&mut members, &folder) } else { Ok(SmallDisks::default()) };
+        if mounted.is_err() && !keep {
+            remove(&folder);
+        }
+        let disks = mounted?;
         let mut scratch = ScratchCluster {
             cluster: LocalCluster::new(server, members),
             _port_claims: port_claims,
             network,
+            disks: disks.clone(),
             folder,
             keep,
             leaving: BTreeSet::new(),
@@ -87,6 +104,7 @@ impl ScratchCluster {
         let folder = scratch.folder.clone();
         stop.at_abort(move || {
             running.kill_all();
+            disks.unmount();
             if !keep {
                 remove(&folder);
             }
@@ -209,6 +227,11 @@ impl ScratchCluster {
         self.links().disconnect(faults);
     }
 
+    /// Returns whether link faults can be injected.
+    pub(crate) fn has_network(&self) -> bool {
+        self.network.is_some()
+    }
+
     fn links(&self) -> &Network {
         self.network.as_ref().expect("only a cluster that was started with a network has links to change")
     }
@@ -323,6 +346,10 @@ impl Drop for ScratchCluster {
     fn drop(&mut self) {
         let all: Vec<usize> = (0..self.len()).collect();
         self.cluster.kill(&all);
+        if self.keep {
+            self.disks.save();
+        }
+        self.disks.unmount();
         if !self.keep {
             remove(&self.folder);
         }

@@ -2,6 +2,7 @@
 
 use crate::tls;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::Duration;
 
@@ -10,6 +11,9 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How the versions begin whose nodes do not drain.
 const VERSIONS_WITHOUT_DRAIN: [&str; 3] = ["0.1.", "0.2.", "0.3."];
+
+/// How the versions begin that promise neither to heal nor a true margin.
+const VERSIONS_WITHOUT_HEALING: [&str; 4] = ["0.1.", "0.2.", "0.3.", "0.4."];
 
 /// The fields of STATUS that the chaos tool uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +24,18 @@ pub(crate) struct NodeStatus {
     /// Client address of the leader as the node knows it.
     pub(crate) leader: Option<String>,
     pub(crate) applied_index: u64,
+    /// The first entry of the node's log. A follower that lacks an earlier entry needs a snapshot.
+    pub(crate) first_index: u64,
+    pub(crate) last_index: u64,
+    pub(crate) live_bytes: u64,
+    /// Whether the node's release promises to catch up unaided, and to report a true margin.
+    pub(crate) can_heal: bool,
+    /// How many voters may fail; 0 if the node does not say.
+    pub(crate) margin: usize,
+    /// The ids of the voters that do not count for the margin, each with the reason.
+    pub(crate) uncounted: BTreeMap<String, String>,
+    /// The texts of the node's problems, by cause.
+    pub(crate) problems: BTreeMap<String, String>,
     pub(crate) uptime: Duration,
     pub(crate) feature_level: u64,
     /// Whether the node's release drains before a stop or a removal.
@@ -58,13 +74,19 @@ fn parse_member(member: &Value, status: &Value) -> Option<MemberStatus> {
     })
 }
 
+/// Reads two fields of each object in an array.
+fn parse_texts(objects: &Value, key: &str, text: &str) -> BTreeMap<String, String> {
+    let pair = |object: &Value| Some((object[key].as_str()?.to_owned(), object[text].as_str()?.to_owned()));
+    objects.as_array().into_iter().flatten().filter_map(pair).collect()
+}
+
 impl NodeStatus {
     /// Returns whether the node reports being the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.role == "leader"
     }
 
-    fn parse(text: &str) -> Option<NodeStatus> {
+    pub(crate) fn parse(text: &str) -> Option<NodeStatus> {
         let value: Value = serde_json::from_str(text).ok()?;
         let members = value["members"].as_array().into_iter().flatten();
         let version = value["version"].as_str().unwrap_or("0.1.0");
@@ -74,6 +96,13 @@ impl NodeStatus {
             term: value.get("term")?.as_u64()?,
             leader: value.get("leader").and_then(Value::as_str).map(str::to_owned),
             applied_index: value.get("applied_index").and_then(Value::as_u64).unwrap_or(0),
+            first_index: value["first_index"].as_u64().unwrap_or(0),
+            last_index: value["last_index"].as_u64().unwrap_or(0),
+            live_bytes: value["live_bytes"].as_u64().unwrap_or(0),
+            can_heal: !VERSIONS_WITHOUT_HEALING.iter().any(|old| version.starts_with(old)),
+            margin: value["quorum"]["margin"].as_u64().unwrap_or(0) as usize,
+            uncounted: parse_texts(&value["quorum"]["uncounted"], "id", "reason"),
+            problems: parse_texts(&value["problems"], "cause", "text"),
             uptime: Duration::from_millis(value["uptime_ms"].as_u64().unwrap_or(0)),
             feature_level: value["feature_level"].as_u64().unwrap_or(1),
             can_drain: !VERSIONS_WITHOUT_DRAIN.iter().any(|old| version.starts_with(old)),
@@ -96,15 +125,23 @@ pub(crate) fn query(endpoint: &str) -> Result<NodeStatus, String> {
 /// Returns the leader's index and status. If several nodes claim leadership, the highest term wins; the others are
 /// stale.
 pub(crate) fn find_leader(endpoints: &[String]) -> Option<(usize, NodeStatus)> {
-    // Query all nodes in parallel, so that several unresponsive nodes cost only one timeout.
-    let statuses: Vec<Option<NodeStatus>> = thread::scope(|scope| {
+    leader_among(&query_all(endpoints))
+}
+
+/// Queries all nodes in parallel, so that several unresponsive nodes cost only one timeout.
+pub(crate) fn query_all(endpoints: &[String]) -> Vec<Option<NodeStatus>> {
+    thread::scope(|scope| {
         let threads: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| query(endpoint).ok())).collect();
         threads
             .into_iter()
             .map(|thread| thread.join().expect("a panic aborts the process, so every thread returns"))
             .collect()
-    });
-    newest_leader(statuses.into_iter().enumerate().filter_map(|(node, status)| Some((node, status?))))
+    })
+}
+
+/// Like [`find_leader`], for the result of [`query_all`].
+pub(crate) fn leader_among(statuses: &[Option<NodeStatus>]) -> Option<(usize, NodeStatus)> {
+    newest_leader(statuses.iter().enumerate().filter_map(|(node, status)| Some((node, status.clone()?))))
 }
 
 fn newest_leader(statuses: impl Iterator<Item = (usize, NodeStatus)>) -> Option<(usize, NodeStatus)> {

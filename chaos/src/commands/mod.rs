@@ -12,13 +12,14 @@
 //! | `kill-leader` | [`kill_leader`] | a running one on this machine | one killed leader |
 //!
 //! [`conclude`] is the final phase of both `run` and [`attach`]: it reads the keys back, checks them and writes the
-//! report.
+//! report. Before that, [`healing`] checks that the scratch cluster of `run` recovers.
 
 pub(crate) mod attach;
 mod backup;
 mod conclude;
 pub(crate) mod demo;
 pub(crate) mod failover;
+mod healing;
 pub(crate) mod kill_leader;
 pub(crate) mod local_cluster;
 pub(crate) mod run;

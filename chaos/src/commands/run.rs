@@ -4,10 +4,11 @@
 
 use super::backup::BackupDrill;
 use super::conclude::{self, command_line};
+use super::healing::{self, HealingDrill};
 use super::{attach, sampling};
 use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArguments};
 use crate::cluster::read_leases;
-use crate::cluster::scratch::ScratchCluster;
+use crate::cluster::scratch::{Equipment, ScratchCluster};
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::faults::injected::planned_stops;
 use crate::faults::nemesis::Nemesis;
@@ -49,15 +50,17 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
         );
     }
     let kinds = arguments.kinds()?;
+    if arguments.small_disks && arguments.scratch.nodes < 3 {
+        return Err(Error::Usage(
+            "--small-disks keeps a follower down while it writes: use --nodes 3 or more".to_owned(),
+        ));
+    }
     conclude::preflight(&load)?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), load.verbose).with_progress());
-    let start = if kinds.iter().any(|kind| kind.targets_links()) {
-        ScratchCluster::start_with_network
-    } else {
-        ScratchCluster::start
-    };
-    let mut scratch = start(&arguments.scratch, &stop)?;
+    let network = kinds.iter().any(|kind| kind.targets_links());
+    let equipment = Equipment { network, small_disks: arguments.small_disks };
+    let mut scratch = ScratchCluster::start_with(equipment, &arguments.scratch, &stop)?;
     let plan = RunPlan { arguments, load, seed, kinds };
     let nodes = scratch.len();
     let time = humantime::format_duration(arguments.duration);
@@ -128,6 +131,12 @@ fn inject_and_verify(
     if let Some(endpoint) = settings.etcd_endpoints.first() {
         tls::log_in_to_etcd(endpoint)?;
     }
+    let mut ballast = None;
+    if plan.arguments.small_disks {
+        screen.line("Filling the disks");
+        let Some(filled) = healing::fill_disks(scratch, &settings, stop)? else { return Ok(EXIT_INTERRUPTED) };
+        ballast = Some(filled);
+    }
     let backup = plan.arguments.backup.then(|| BackupDrill::start(scratch, plan.arguments.duration)).transpose()?;
     let mut load = Load::start(settings.clone(), screen)?;
     let has_read_leases = plan.arguments.scratch.read_leases;
@@ -135,9 +144,14 @@ fn inject_and_verify(
     let is_judged = can_judge_survivors(&settings, &plan.kinds);
     let sampled = if is_judged { scratch.endpoints() } else { Vec::new() };
     let started = load.session().started;
-    let inject = || Nemesis::new(scratch, &mut load, stop, screen).execute(plan.faults(), plan.arguments.duration);
+    let nemesis = Nemesis::new(scratch, &mut load, stop, screen);
+    let execute = || nemesis.execute(plan.faults(), plan.arguments.duration);
+    let inject = || match &mut ballast {
+        Some(ballast) => ballast.rewrite_during(execute),
+        None => execute(),
+    };
     let (executed, samples) = sampling::during(&sampled, started, || read_leases::count_during(&counted, inject));
-    let ((injected, outcome), lease_reads) = executed;
+    let ((injected, mut outcome), lease_reads) = executed;
     let mut evidence = load.finish();
     let stops = planned_stops(&injected);
     evidence.survivors = is_judged.then(|| survivors::check(&evidence.disruptions, &samples, &stops));
@@ -145,7 +159,12 @@ fn inject_and_verify(
     evidence.lease_reads = has_read_leases.then_some(lease_reads);
     let heading = plan.heading(injected.len());
     // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
-    let settled = outcome.and_then(|()| scratch.wait_ready(stop));
+    if outcome.is_ok() {
+        screen.line("Checking that all nodes catch up, and how many may fail");
+        let (findings, checked) = HealingDrill::new(scratch, &settings, stop).run(plan.arguments.duration, ballast);
+        evidence.healing = Some(findings);
+        outcome = checked;
+    }
     let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, injected, &heading)?;
     if evidence.queues.as_ref().is_some_and(QueueFindings::has_lost_jobs) {
         // Also for an excused loss: only the nodes' logs can confirm the excuse.
@@ -153,8 +172,9 @@ fn inject_and_verify(
         let origin = humantime::format_rfc3339_millis(SystemTime::now() - started.elapsed());
         screen.line(format_args!("Lost jobs: 0 s is {origin} in the logs in {}", scratch.folder().display()));
     }
+    outcome?;
     // The drill replaces the data, which is the evidence of a violation.
-    let is_sound = settled? && verdict.exit_code() == EXIT_OK;
+    let is_sound = !stop.is_requested() && verdict.exit_code() == EXIT_OK;
     if is_sound && let Some(backup) = backup {
         screen.line(format_args!("Backup    {}", backup.finish(scratch, stop)?));
     }

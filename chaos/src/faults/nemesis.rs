@@ -6,6 +6,7 @@ use super::members::MembershipChange;
 use super::restart::PlannedRestart;
 use super::schedule::{Fault, FaultAction, FaultType, Victim};
 use crate::cluster::scratch::{CatchUp, ScratchCluster};
+use crate::cluster::status;
 use crate::error::Error;
 use crate::load::threads::Load;
 use crate::screen::{Colour, Screen, short_endpoint};
@@ -277,7 +278,13 @@ impl Nemesis<'_> {
         while let Some((change, _)) = &self.change {
             if Instant::now() > deadline {
                 let id = self.scratch.id(change.node);
-                return Err(Error::Failed(format!("{id} has not become a member again within {CHANGE_TIMEOUT:?}")));
+                let report = match status::query(&self.scratch.client(change.node)) {
+                    Ok(status) => format!("it reports the problems {:?}", status.problems),
+                    Err(error) => error,
+                };
+                return Err(Error::Failed(format!(
+                    "{id} has not become a member again within {CHANGE_TIMEOUT:?}; {report}"
+                )));
             }
             if self.wait_until(Instant::now() + TICK)? {
                 return Ok(());

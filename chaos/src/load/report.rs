@@ -35,6 +35,8 @@ pub(crate) enum RunVerdict {
     RedisViolated,
     /// A watch, a lock, a lease or the exactly-once counter broke its guarantee.
     CoordinationViolated { what: &'static str },
+    /// A node did not catch up, or fewer voters could fail than STATUS said.
+    HealingViolated { what: &'static str },
     /// A job was lost, invented, repeated or reordered, or collections were inconsistent or left something behind.
     QueuesViolated,
     /// A call or a watch of the etcd API broke one of etcd's guarantees.
@@ -72,6 +74,10 @@ impl RunVerdict {
         }
         if evidence.redis.as_ref().is_some_and(|redis| !redis.violations.is_empty()) {
             return RunVerdict::RedisViolated;
+        }
+        // Before the queues, because a stuck node also keeps its receipts and orphaned elements.
+        if let Some(violation) = evidence.healing.as_ref().and_then(|healing| healing.violations.first()) {
+            return RunVerdict::HealingViolated { what: violation.what };
         }
         if evidence.queues.as_ref().is_some_and(|queues| !queues.violations.list().is_empty()) {
             return RunVerdict::QueuesViolated;
@@ -116,6 +122,7 @@ impl RunVerdict {
             | RunVerdict::QueuesViolated
             | RunVerdict::EtcdViolated
             | RunVerdict::SurvivorViolated
+            | RunVerdict::HealingViolated { .. }
             | RunVerdict::CoordinationViolated { .. } => EXIT_VIOLATION,
             RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
         }
@@ -136,6 +143,7 @@ fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
     ];
     let idle = idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what);
     let idle = idle.or_else(|| evidence.redis.as_ref()?.idle()).or_else(|| evidence.coordination.as_ref()?.idle());
+    let idle = idle.or_else(|| evidence.healing.as_ref()?.unproved);
     idle.or_else(|| evidence.queues.as_ref()?.idle()).or_else(|| evidence.etcd.as_ref()?.idle())
 }
 
@@ -169,6 +177,9 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     let violations = evidence.findings.violations.iter().take(LISTED_MAX);
     let mut details: Vec<String> =
         violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
+    for violation in evidence.healing.iter().flat_map(|healing| &healing.violations) {
+        details.extend(violation.details.iter().take(LISTED_MAX).cloned());
+    }
     if let Some(reason) = last_failure(evidence, read_back) {
         details.push(format!("last failure: {reason}"));
     }
@@ -214,6 +225,13 @@ fn rows(
     if let Some(findings) = &evidence.survivors {
         rows.push(survivors_row(findings));
     }
+    if let Some(findings) = &evidence.healing {
+        rows.push(ReportRow {
+            label: "Healing",
+            lines: findings.lines.clone(),
+            is_bad: !findings.violations.is_empty(),
+        });
+    }
     let skipped = evidence.skipped();
     if !skipped.is_empty() {
         rows.push(ReportRow { label: "Skipped", lines: skipped, is_bad: false });
@@ -234,7 +252,7 @@ fn headline(verdict: RunVerdict) -> String {
         RunVerdict::SurvivorViolated => {
             "VIOLATED: a surviving or draining node failed a client: see Survivors".to_owned()
         }
-        RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
+        RunVerdict::CoordinationViolated { what } | RunVerdict::HealingViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
     }

@@ -3,6 +3,7 @@
 use super::bank::{self, BankLedger};
 use super::coordination::findings::CoordinationFindings;
 use super::etcd::findings::EtcdFindings;
+use super::healing::HealingFindings;
 use super::outage::Outage;
 use super::record::MixedCounts;
 use super::redis::queues::findings::QueueFindings;
@@ -42,6 +43,8 @@ pub(crate) struct Evidence {
     pub(crate) disruptions: Vec<Disruption>,
     /// The judgement of the disruptions; `None` if the nodes were not sampled.
     pub(crate) survivors: Option<SurvivorFindings>,
+    /// `None` unless `run` has started the cluster.
+    pub(crate) healing: Option<HealingFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     /// A lower bound for the reads that were served under a read lease; `None` if read leases were not requested.
@@ -221,6 +224,7 @@ impl Load {
             etcd,
             disruptions: std::mem::take(&mut *self.session.disruptions.lock()),
             survivors: None,
+            healing: None,
             faults: None,
             lease_reads: None,
             outages: tracker.outages().to_vec(),

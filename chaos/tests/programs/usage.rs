@@ -30,6 +30,8 @@ fn unknown_or_impossible_faults_are_refused() {
         "kill, pause, partition, one-way, bridge, slow, break, all, members, and stop",
     );
     refused(&["run", "--faults", "kill,"], "kill, pause, partition");
+    refused(&["run", "--small-disks", "--nodes", "2"], "use --nodes 3 or more");
+    refused(&["run", "--small-disks", "--endpoints", "localhost:1"], "cannot be used");
     refused(&["run", "--faults", "bridge", "--nodes", "2"], "--faults bridge needs at least 3 nodes");
     refused(&["run", "--faults", "kill,partition", "--nodes", "1"], "--faults partition needs at least 2 nodes");
 }

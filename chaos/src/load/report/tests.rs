@@ -1,6 +1,7 @@
 use super::*;
 use crate::arguments::Arguments;
 use crate::load::coordination::findings::{CounterFindings, LeaseFindings, LockFindings, WatchFindings};
+use crate::load::healing::{HealingFindings, HealingViolation};
 use crate::load::history::Violation;
 use crate::load::redis::queues::findings::{Anomaly, MirrorCounts};
 use crate::load::throughput::Throughput;
@@ -44,6 +45,7 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
         etcd: None,
         disruptions: Vec::new(),
         survivors: None,
+        healing: None,
         faults: None,
         outages: Vec::new(),
         failovers: 0,
@@ -232,4 +234,17 @@ fn the_verdict_is_good_only_if_every_key_was_read_and_matches() {
     assert_eq!(verdict(5, 7, &[]), RunVerdict::Unproved { unread: 7 });
     assert_eq!(verdict(5, 7, &[]).exit_code(), 4);
     assert_eq!(verdict(0, 0, &[]).exit_code(), 4, "an empty run proves nothing");
+}
+
+#[test]
+fn a_stuck_node_is_named_in_the_verdict_and_an_impossible_check_proves_nothing() {
+    let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+    let mut findings = HealingFindings { unproved: Some("no write"), ..HealingFindings::default() };
+    evidence.healing = Some(findings.clone());
+    assert_eq!(compose(&settings(0), &evidence, &read_back).verdict.exit_code(), 4);
+    findings.violations.push(HealingViolation { what: "stuck", details: vec!["node 2".to_owned()] });
+    evidence.healing = Some(findings);
+    let report = compose(&settings(0), &evidence, &read_back);
+    assert_eq!((report.verdict.exit_code(), report.headline.as_str()), (1, "VIOLATED: stuck"));
+    assert_eq!(report.details, ["node 2"]);
 }
