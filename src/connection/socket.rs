@@ -101,6 +101,12 @@ impl ClientSocket {
         let _ = set_tcp_cork(&self.stream, true);
     }
 
+    /// Sends the output that [`ClientSocket::hold_output`] has held so far. Later output is still held.
+    pub(crate) fn flush_held_output(&self) {
+        // Setting this option flushes even a corked socket. Ignore errors: the client may have disconnected.
+        let _ = self.stream.set_nodelay(true);
+    }
+
     /// Returns the stream, for the blocking I/O of a TLS handshake.
     pub(crate) fn stream(&self) -> &TcpStream {
         &self.stream

@@ -162,6 +162,36 @@ fn an_item_returns_if_its_client_disconnects_during_the_pop() {
 }
 
 #[test]
+fn a_draining_node_keeps_the_receipt_of_a_client_that_has_disconnected() {
+    let mut cluster = Cluster::single(&["--request-timeout", "600s"]);
+    let node = &mut cluster.nodes[0];
+    run_all(&mut node.redis(), &format!("{ENABLE}; RPUSH k job"));
+    assert_eq!(node.redis().call(&["SET", "large", &"x".repeat(LARGE_BYTES)]).ok(), Some(Reply::ok()));
+    // A drain holds replies back for only a second, which a slow machine may miss.
+    wait_for("a pop during the drain", TIMEOUT, || {
+        // The unread reply keeps the node from exiting.
+        let mut reader = node.redis();
+        reader.send(&["GET large"]).expect("the node reads");
+        // The incomplete request keeps this connection open.
+        let mut worker = TcpStream::connect(&node.client_address).expect("the node listens");
+        worker.write_all(b"BRPOP k").expect("the socket is open");
+        // This client gets its nil when the node begins to hold replies back.
+        let mut witness = block(node, &["SET written 1", "BLPOP empty 600"]);
+        node.signal(Signal::TERM);
+        assert_eq!(next(&mut witness), Reply::Nil);
+        node.signal(Signal::STOP);
+        worker.write_all(b" 0\r\n").expect("the socket has not been reset");
+        drop((reader, worker, witness));
+        node.signal(Signal::CONT);
+        assert!(node.wait_exit().success());
+        node.start();
+        node.wait_ready();
+        (node.redis().run("LLEN k") == Reply::Number(0)).then_some(())
+    });
+    assert_eq!(node.metric("pop_receipts"), 1);
+}
+
+#[test]
 fn a_pop_that_commits_after_its_leader_has_died_is_delivered_once() {
     let (mut cluster, mut redis, leader, followers) = begin_stalled_pop();
     cluster.nodes[leader].kill();

@@ -320,6 +320,8 @@ impl<'a> Attempts<'a> {
     pub(super) fn acknowledge(&mut self, socket: &ClientSocket) -> Result<(), Closed> {
         let Some(id) = self.receipt.take() else { return Ok(()) };
         self.client.pipeline.pause(Wait::Drained)?;
+        // A drain holds replies back, and a client that has left can refuse only a reply that was sent.
+        socket.flush_held_output();
         if has_refused_reply(socket) {
             return Err(Closed);
         }
