@@ -319,6 +319,7 @@ impl FrameHandler for OutboundReader<'_> {
                 let serving = fields.u64()?;
                 let users = fields.u64()?;
                 let demands_login = fields.flag()?;
+                link.node.users.is_login_required_elsewhere.fetch_or(demands_login, Relaxed);
                 let mut synced = link.synced.lock();
                 if serving > synced.term {
                     synced.term = serving;

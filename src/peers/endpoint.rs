@@ -6,7 +6,7 @@ use crate::net::tls::uris::ShownUris;
 use crate::net::tls::{Tls, names};
 use crate::peers::wire::handshake::{
     Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, TAKES_CLIENT_DEADLINES,
-    TAKES_CRASH_REPORTS, bare_hello,
+    TAKES_CRASH_REPORTS, TAKES_SNAPSHOT_OFFERS, bare_hello,
 };
 use crate::raft::NodeId;
 use crate::storage::files::identity::Identity;
@@ -42,6 +42,7 @@ impl LocalEndpoint {
                 | SUPPORTS_LEVEL_4
                 | OFFERS_FORWARDING
                 | TAKES_CRASH_REPORTS
+                | TAKES_SNAPSHOT_OFFERS
                 | TAKES_CLIENT_DEADLINES,
             ..bare_hello(&self.id, &self.client_address, self.identity, Vec::new(), link)
         }

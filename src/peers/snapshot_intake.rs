@@ -8,9 +8,10 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::net::stream::Stream;
 use crate::peers::registry::Severable;
+use crate::peers::snapshot_room::NoRoom;
 use crate::peers::wire::snapshot::Begin;
 use crate::raft::NodeId;
-use crate::storage::compaction::snapshot::SnapshotWriter;
+use crate::storage::compaction::snapshot::{SnapshotMaker, SnapshotWriter};
 
 /// A partially received snapshot. Dropping it removes its files.
 #[derive(Debug)]
@@ -22,6 +23,12 @@ pub(crate) struct PartialSnapshot {
     pub(crate) bytes: u64,
     /// When its first connection was opened.
     pub(crate) begun: Instant,
+}
+
+impl PartialSnapshot {
+    pub(crate) fn new(from: NodeId, begin: Begin, maker: &SnapshotMaker) -> PartialSnapshot {
+        PartialSnapshot { from, begin, writer: maker.begin(begin.last, begin.hash), bytes: 0, begun: Instant::now() }
+    }
 }
 
 /// Why a connection may not receive a snapshot now.
@@ -37,8 +44,7 @@ pub(crate) enum ClaimError {
 #[derive(Clone, Debug)]
 pub(crate) struct RoomShortage {
     pub(crate) snapshot: Begin,
-    /// The storage's error message.
-    pub(crate) reason: String,
+    pub(crate) cause: NoRoom,
 }
 
 /// The snapshot being received, if there is one.
@@ -59,8 +65,7 @@ struct IntakeState {
 }
 
 impl SnapshotIntake {
-    /// Claims the intake for this connection, and returns what has already arrived of the snapshot. `make` starts a new
-    /// snapshot, or says why it cannot.
+    /// Claims the intake for this connection, and returns what has already arrived of the snapshot.
     ///
     /// Any other receiving connection is closed, unless its snapshot has a newer term; this waits up to `timeout` for
     /// it to let go. On success the caller must call [`SnapshotIntake::release`].
@@ -70,8 +75,7 @@ impl SnapshotIntake {
         begin: Begin,
         stream: &Arc<Stream>,
         timeout: Duration,
-        make: impl FnOnce() -> Result<SnapshotWriter, String>,
-    ) -> Result<PartialSnapshot, ClaimError> {
+    ) -> Result<Option<PartialSnapshot>, ClaimError> {
         let until = Instant::now() + timeout;
         let mut state = self.state.lock();
         while let Some((current, other)) = &state.current {
@@ -98,30 +102,15 @@ impl SnapshotIntake {
         state.current = Some((begin, stream.clone()));
         let interrupted = state.interrupted.take();
         drop(state);
-        if let Some((partial, _)) = interrupted
-            && partial.from == from
-            && partial.begin == begin
-        {
-            return Ok(partial);
-        }
-        // The other snapshot's files have been removed by now, which may have freed enough disk space.
-        match make() {
-            Ok(writer) => {
-                self.state.lock().shortage = None;
-                Ok(PartialSnapshot { from, begin, writer, bytes: 0, begun: Instant::now() })
-            }
-            Err(reason) => {
-                self.release(None);
-                Err(ClaimError::Refused(reason))
-            }
-        }
+        // The files of another snapshot are removed here, which may free enough disk space.
+        Ok(interrupted.map(|(partial, _)| partial).filter(|partial| partial.from == from && partial.begin == begin))
     }
 
-    /// Records that the current snapshot does not fit. The caller holds the claim.
-    pub(crate) fn record_shortage(&self, reason: &str) {
+    /// Records why the current snapshot does not fit, or that there will be room. The caller holds the claim.
+    pub(crate) fn set_shortage(&self, cause: Option<NoRoom>) {
         let mut state = self.state.lock();
         if let Some((snapshot, _)) = state.current {
-            state.shortage = Some(RoomShortage { snapshot, reason: reason.to_owned() });
+            state.shortage = cause.map(|cause| RoomShortage { snapshot, cause });
         }
     }
 

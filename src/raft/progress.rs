@@ -54,6 +54,8 @@ pub(super) struct FollowerProgress {
     refusals: u32,
     /// Ticks for which the follower's last `Arriving` message stays valid.
     arriving_ticks: u32,
+    /// Ticks for which the last progress of a snapshot for the follower still counts.
+    pub(super) snapshot_ticks: u32,
     /// Ticks for which small appends are still batched.
     batching_ticks: u32,
     /// Unacknowledged appends, as (last index, bytes).
@@ -81,6 +83,7 @@ impl FollowerProgress {
             pause: 0,
             refusals: 0,
             arriving_ticks: 0,
+            snapshot_ticks: 0,
             batching_ticks: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
@@ -220,6 +223,7 @@ impl FollowerProgress {
         self.refusals = 0;
         self.unacknowledged_ticks = 0;
         self.arriving_ticks = 0;
+        self.snapshot_ticks = 0;
         self.batching_ticks = 0;
         self.pause = if self.pause > 0 { heartbeat } else { 0 };
     }
@@ -238,6 +242,7 @@ impl FollowerProgress {
         self.pause = self.pause.saturating_sub(ticks);
         let receiving = self.is_receiving();
         self.arriving_ticks = self.arriving_ticks.saturating_sub(ticks);
+        self.snapshot_ticks = self.snapshot_ticks.saturating_sub(ticks);
         self.batching_ticks = self.batching_ticks.saturating_sub(ticks);
         let waiting = self.mode == ProgressMode::Replicate
             && !self.inflight.is_empty()

@@ -23,6 +23,15 @@ pub(crate) enum Control {
     },
     Pin(PinRequest),
     AwaitIndex(AwaitedIndex),
+    /// Another part of the snapshot for this follower was measured, checked or delivered.
+    SnapshotProgress(NodeId),
+    /// The leader of `term` has checked its snapshot up to `last`, which fits only without this node's files.
+    /// `unwanted` gets a message if this node keeps its files.
+    DropFiles {
+        last: EntryId,
+        term: u64,
+        unwanted: Sender<()>,
+    },
 }
 
 /// Receives the verdict on an operator's command or, if this node is not the leader, the leader that it knows.

@@ -3,11 +3,13 @@
 //!
 //! While a received snapshot waits to be installed, no file maintenance starts and nothing is appended. A single
 //! manifest edit replaces all files, so they must not change after that edit is prepared. The process then restarts
-//! itself, because memory cannot hold both the old index and the new one.
+//! itself, because memory cannot hold both the old index and the new one. A node without room for the snapshot
+//! first drops its files by the same steps.
 
-use crate::raft::NodeId;
+use crate::raft::{EntryId, NodeId};
 use crate::runtime::mailbox::Sender;
 use crate::storage::compaction::snapshot::ReceivedSnapshot;
+use crate::storage::log::jobs::Discarded;
 use std::collections::BTreeMap;
 
 /// The log is no longer kept for a follower that has installed a snapshot and then accepted no entry for this long.
@@ -51,12 +53,39 @@ impl SnapshotTransfer {
     }
 }
 
+/// A replacement of all files that waits for its turn.
+#[derive(Debug)]
+pub(super) enum PendingInstall {
+    /// This snapshot has been received completely.
+    Snapshot(ReceivedSnapshot),
+    /// The snapshot up to this entry needs the space of the files.
+    DropFiles(EntryId),
+}
+
+impl PendingInstall {
+    /// The last entry that the snapshot includes.
+    pub(super) fn last(&self) -> EntryId {
+        match self {
+            PendingInstall::Snapshot(received) => received.last,
+            PendingInstall::DropFiles(last) => *last,
+        }
+    }
+
+    /// Abandons the replacement, and returns the received files for removal.
+    pub(super) fn discard(self) -> Discarded {
+        match self {
+            PendingInstall::Snapshot(received) => received.discard(),
+            PendingInstall::DropFiles(_) => Discarded::default(),
+        }
+    }
+}
+
 /// The snapshots in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     pub(super) transfers: BTreeMap<NodeId, SnapshotTransfer>,
-    /// A snapshot that waits until all other work has finished, and the term of the leader that sent it.
-    pub(super) received: Option<(ReceivedSnapshot, u64)>,
+    /// Waits until all other work has finished. The term is that of the snapshot's sender.
+    pub(super) pending: Option<(PendingInstall, u64)>,
     /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.
     pub(super) installing: bool,
     /// The threads that received a snapshot. Each waits until it is told that its snapshot is not needed, or until the
@@ -83,6 +112,6 @@ impl Snapshots {
 
     /// Whether a snapshot is waiting or being installed, so that nothing may be appended.
     pub(crate) fn is_installing(&self) -> bool {
-        self.received.is_some() || self.installing
+        self.pending.is_some() || self.installing
     }
 }

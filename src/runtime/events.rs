@@ -75,6 +75,7 @@ const ADDED: &[(&str, &str)] = &[
     ("draining", "this node sends its clients away, because it is about to be removed"),
     ("election_timeout", "the election timeout is stretched for late nodes or slow links, or is back to normal"),
     ("feature_level", "the cluster's feature level was raised, or a new cluster could not raise it"),
+    ("files_dropped", "obsolete files are removed to make room for a snapshot"),
     ("forward_lost", "there is no forwarding link to the leader, so this node cannot serve Redis or etcd clients"),
     ("forward_restored", "the forwarding link is open again"),
     ("founded_file", "this member could not create the file of --founded-file"),

@@ -6,7 +6,7 @@ use crate::admin::margin::Impairment;
 use crate::net::tls::expiry::{CA_REMEDY, EXPIRY_WARNING, Expiry, describe_ca_end};
 use crate::peers::Peers;
 use crate::peers::majority::describe_loss;
-use crate::peers::snapshot_intake::RoomShortage;
+use crate::peers::snapshot_room::NoRoom;
 use crate::raft::RoleName;
 use crate::replica::agreed_time::SPREAD_MAX_MS;
 use crate::replica::controller::upgrade::UpgradeBlockers;
@@ -91,12 +91,16 @@ fn high_percent(used: u64, limit: u64) -> Option<u64> {
     used.saturating_mul(100).checked_div(limit).filter(|percent| *percent >= WARNING_PERCENT)
 }
 
+fn has_dropped_files(node: &Observed<'_>) -> bool {
+    node.member.is_some_and(|member| member.peers.has_dropped_files(node.position.floor))
+}
+
 pub(super) fn corruption(node: &Observed<'_>) -> Diagnosis {
     let position = &node.position;
     let text = if position.without_state {
         "It lost data to corruption and cannot serve clients. It fetches everything again once another node has all \
          data."
-    } else if position.floor.term > 0 {
+    } else if position.floor.term > 0 && !has_dropped_files(node) {
         let progress = format!("{} of {} entries", position.last.index, position.floor.index);
         &format!("Its data was corrupt and is being fetched again from the other nodes: {progress}.")
     } else if position.damage.is_none() {
@@ -224,7 +228,12 @@ pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
     if let Some(shortage) = peers.and_then(Peers::snapshot_shortage)
         && node.position.commit < shortage.snapshot.last.index
     {
-        return Some((Warning, describe_shortage(&shortage, node.metrics.disk_free_bytes.get())));
+        return Some((Warning, describe_shortage(&shortage.cause)));
+    }
+    if has_dropped_files(node) {
+        let text = "It has dropped its obsolete files to make room for the leader's snapshot. Keep the other nodes \
+                    running until it is ready.";
+        return Some((Warning, text.to_owned()));
     }
     if node.trends.impaired_seconds < RESTART_SECONDS {
         return None;
@@ -240,16 +249,22 @@ pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
     Some((Warning, text))
 }
 
-/// A snapshot announces only a lower bound of its size, and the reserve needs room too.
-fn describe_shortage(shortage: &RoomShortage, free_bytes: u64) -> String {
-    let missing = match shortage.snapshot.bytes.saturating_sub(free_bytes) {
-        0 => "room".to_owned(),
-        bytes => format!("at least {}", HumanBytes(bytes)),
+fn describe_shortage(cause: &NoRoom) -> String {
+    let (missing, advice) = match cause {
+        NoRoom::DiskTooSmall(bytes) => (HumanBytes(*bytes).to_string(), String::new()),
+        NoRoom::Quarantine(bytes) => (
+            HumanBytes(*bytes).to_string(),
+            " Or start the other voters: it drops its quarantined files once a majority has all data.".to_owned(),
+        ),
+        NoRoom::OldSender(reason) => (
+            "room".to_owned(),
+            format!(" Under a leader of 0.5.0 or later, it can drop its obsolete files. Details: {reason}."),
+        ),
+        NoRoom::DuringTransfer(reason) => ("room".to_owned(), format!(" Details: {reason}.")),
     };
     format!(
         "It cannot catch up, because its disk lacks {missing} for the leader's snapshot. Enlarge the disk, or free \
-         space on it; the leader retries within a minute. Details: {}.",
-        shortage.reason
+         space on it; the leader retries within a minute.{advice}"
     )
 }
 

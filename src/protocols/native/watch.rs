@@ -13,6 +13,7 @@ use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::{Closed, ReplyQueue};
 use crate::service::replies::slots::ReplySlot;
+use crate::service::users::AWAITS_RECORDS;
 use crate::storage::files::fields::Put;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
@@ -176,6 +177,9 @@ pub(super) struct WatchConnection {
 impl WatchConnection {
     fn new(client: &ConnectedClient, format: ReplyFormat) -> Result<WatchConnection, Fault> {
         let watches = Arc::clone(client.host.watches().ok_or(Fault::overload(NOT_SERVING))?);
+        if client.host.node.users.awaits_records() {
+            return Err(Fault::overload(AWAITS_RECORDS));
+        }
         if !client.session.caller.permissions().include(Need::User) {
             return Err(client.session.caller.principal().denial());
         }

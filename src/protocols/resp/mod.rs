@@ -80,6 +80,7 @@ use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::session::{ClientSession, SocketAddresses};
+use crate::service::users::AWAITS_RECORDS;
 use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::{Command as Metric, Status};
 use apexkv_client::user::Need;
@@ -237,6 +238,9 @@ impl Resp {
         };
         // It aborts an open transaction, which would otherwise run without this command if the user is enabled again
         // before EXEC.
+        if lacks && context.users.awaits_records() {
+            return Err(Stop::Abort(Fault::overload(AWAITS_RECORDS)));
+        }
         if lacks { Err(Stop::Abort(Fault::UNAUTHENTICATED)) } else { Ok(()) }
     }
 

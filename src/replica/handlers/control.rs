@@ -2,6 +2,7 @@
 
 use crate::replica::Replica;
 use crate::replica::control::Control;
+use crate::replica::snapshots::PendingInstall;
 
 impl<C: Clone> Replica<C> {
     /// May propose an entry, so it must not run during a flush, after the staged records are frozen. The answer to a
@@ -19,6 +20,10 @@ impl<C: Clone> Replica<C> {
             Control::ReadLeaseMessage { from, message, arrived } => self.on_read_lease_message(from, message, arrived),
             Control::Pin(request) => self.pins.push(request),
             Control::AwaitIndex(awaited) => self.awaited.push(awaited),
+            Control::SnapshotProgress(peer) => self.node.note_snapshot_progress(peer),
+            Control::DropFiles { last, term, unwanted } => {
+                self.request_install(PendingInstall::DropFiles(last), term, unwanted);
+            }
         }
     }
 }

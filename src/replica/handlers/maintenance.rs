@@ -79,8 +79,7 @@ impl<C: Clone> Replica<C> {
                 self.node.set_floor(EntryId::default());
                 log::info!(
                     target: "repaired",
-                    "this node's log is complete again: the entries lost to corruption were fetched from the other \
-                     nodes"
+                    "this node's log is complete again: it was refilled from the other nodes"
                 );
             }
             _ => {}

@@ -1,11 +1,10 @@
 //! Sends snapshots to followers, and installs a received one.
 
-use crate::raft::{Envelope, Message, NodeId};
+use crate::raft::{EntryId, Envelope, Message, NodeId};
 use crate::replica::Replica;
 use crate::replica::actions::{Outgoing, OutgoingSnapshot};
-use crate::replica::snapshots::SnapshotTransfer;
+use crate::replica::snapshots::{PendingInstall, SnapshotTransfer};
 use crate::runtime::mailbox::Sender;
-use crate::storage::compaction::snapshot::ReceivedSnapshot;
 use crate::storage::log::jobs::Job;
 
 /// A snapshot that did not reach the follower is sent again after this long.
@@ -64,12 +63,12 @@ impl<C: Clone> Replica<C> {
 
     // ---- receiving ----
 
-    /// Handles a snapshot that has been received completely.
-    pub(crate) fn on_received(&mut self, received: ReceivedSnapshot, term: u64, unwanted: Sender<()>) {
-        if !self.snapshots.is_installing() && self.needs_snapshot(&received, term) {
-            self.snapshots.received = Some((received, term));
+    /// Stops the log for an installation, if this node needs the snapshot.
+    pub(in crate::replica) fn request_install(&mut self, pending: PendingInstall, term: u64, unwanted: Sender<()>) {
+        if !self.snapshots.is_installing() && self.needs_snapshot(pending.last(), term) {
+            self.snapshots.pending = Some((pending, term));
         } else {
-            self.actions.discard.add(received.discard());
+            self.actions.discard.add(pending.discard());
         }
         self.snapshots.unwanted.push(unwanted);
         // A released sender would send another snapshot immediately. So keep it waiting while this node installs any
@@ -81,8 +80,7 @@ impl<C: Clone> Replica<C> {
 
     /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit
     /// index, and the log lacks its last entry, so that appends could not continue the log.
-    fn needs_snapshot(&self, received: &ReceivedSnapshot, term: u64) -> bool {
-        let last = received.last;
+    fn needs_snapshot(&self, last: EntryId, term: u64) -> bool {
         let held = self.node.outline().contains(last) || last.index <= self.node.commit();
         // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the
         // next startup.
@@ -90,25 +88,35 @@ impl<C: Clone> Replica<C> {
         self.node.term() == term && may_install && !held
     }
 
-    /// Installs the received snapshot as soon as no other work is running.
+    /// Replaces all files as soon as no other work is running.
     pub(crate) fn install(&mut self) {
         let idle = self.maintenance.is_idle() && self.log.may_install() && self.disk.write_since.is_none();
         if !idle || !self.node.may_write() || self.snapshots.installing {
             return;
         }
-        let Some((received, term)) = self.snapshots.received.take() else { return };
-        if !self.needs_snapshot(&received, term) {
+        let Some((pending, term)) = self.snapshots.pending.take() else { return };
+        if !self.needs_snapshot(pending.last(), term) {
             self.snapshots.release_senders();
-            self.actions.discard.add(received.discard());
+            self.actions.discard.add(pending.discard());
             return;
         }
-        self.actions.jobs.push(Job::Install(self.log.installation(received)));
+        let installation = match pending {
+            PendingInstall::Snapshot(received) => self.log.installation(received),
+            PendingInstall::DropFiles(last) => {
+                log::warn!(
+                    target: "files_dropped",
+                    "the leader's snapshot up to {last} does not fit beside this node's obsolete files: dropping them"
+                );
+                self.log.drop_of_all_files(last)
+            }
+        };
+        self.actions.jobs.push(Job::Install(installation));
         self.snapshots.installing = true;
     }
 
-    /// Called when the snapshot has replaced all files of this node.
+    /// Called when all files of this node have been replaced or dropped.
     pub(crate) fn on_installed(&mut self) {
-        log::info!(target: "begins_anew", "a snapshot has replaced the data of this node: restarting to load it");
+        log::info!(target: "begins_anew", "a snapshot replaces the data of this node: restarting");
         self.actions.begin_anew = true;
     }
 }

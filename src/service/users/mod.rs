@@ -19,8 +19,12 @@ use apexkv_client::input::clean_secret;
 use apexkv_client::user::{Hash, ROOT, User};
 use parking_lot::Mutex;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
+
+/// The error for a client whose permissions this node cannot check; see [`Users::awaits_records`].
+pub(crate) const AWAITS_RECORDS: &str =
+    "this node is being refilled, and does not know the users yet; try another node";
 
 /// The users of a node.
 #[derive(Default)]
@@ -34,6 +38,10 @@ pub struct Users {
     insecure: bool,
     /// Empty until the log has been recovered.
     store: OnceLock<Arc<Store>>,
+    /// This node has started under a vote floor, because it dropped or quarantined its files.
+    pub(crate) has_lost_files: AtomicBool,
+    /// Another voter has said that clients must log in.
+    pub(crate) is_login_required_elsewhere: AtomicBool,
 }
 
 impl Users {
@@ -73,6 +81,12 @@ impl Users {
     /// Whether the log has been recovered, so that user records are available.
     fn has_state(&self) -> bool {
         self.store.get().is_some()
+    }
+
+    /// Whether the cluster has users, but this node cannot check them until it is refilled.
+    pub(crate) fn awaits_records(&self) -> bool {
+        let is_empty = self.has_lost_files.load(SeqCst) && self.store.get().is_some_and(|store| store.applied() == 0);
+        is_empty && (self.has_root() || self.is_login_required_elsewhere.load(SeqCst))
     }
 
     pub(crate) fn has_root(&self) -> bool {

@@ -26,7 +26,7 @@ fn is_quarantined(listed: &ManifestEntry) -> bool {
 pub(in crate::storage) fn save(disk: &dyn Disk, manifest: &Manifest) -> Result<()> {
     let names = disk.list().map_err(Error::io(format!("list {}", disk.path())))?;
     let has = |name: &str| names.iter().any(|other| other == name);
-    if has(BEFORE_QUARANTINE) && manifest.segments.iter().any(is_quarantined) {
+    if has(BEFORE_QUARANTINE) && manifest.has_quarantined_files() {
         return Ok(());
     }
     // Clear the corruption flag, which must not apply once the files are repaired.

@@ -79,7 +79,7 @@ pub struct OpenedStorage {
     pub store: Arc<Store>,
     /// The highest index known to be committed. Entries up to it are applied, and the whole log is durable.
     pub commit: u64,
-    /// The vote floor: the last entry of the quarantined log while the new log ends before it, otherwise zero.
+    /// The vote floor: the last entry of a quarantined or dropped log until the new log reaches it, otherwise zero.
     pub floor: EntryId,
     /// A description of corruption that the other nodes could not repair yet, if any.
     pub damage: Option<String>,
@@ -267,8 +267,13 @@ impl UnopenedLog {
         }
         let node = identity.uuid;
         let owner = FileOwner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers), sizing };
-        let snapshots =
-            SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: options.segment_bytes };
+        let snapshots = SnapshotMaker {
+            owner: owner.clone(),
+            reserve: Arc::clone(&reserve),
+            file_bytes: options.segment_bytes,
+            sizes: Arc::default(),
+            began_in_quarantine: writer.manifest.has_quarantined_files(),
+        };
         let floor = writer.manifest.floor;
         let seen = writer.manifest.seen(&bootstrap);
         let workers = Workers {
@@ -586,8 +591,8 @@ fn remove_unused_files(writer: &mut LogWriter, unlisted: &[String]) -> Result<()
     // A hint is valid only once the manifest lists it.
     let hinted = |id| writer.manifest.segments.iter().any(|listed| listed.id == id && listed.state.has_hint());
     let stray = |name: &String| hint::id_of(name).is_some_and(|id| !hinted(id));
-    // The list was removed together with the quarantined files, but a power cut may have undone that.
-    let outdated = |name: &String| name == manifest::BEFORE_QUARANTINE && writer.manifest.floor == EntryId::default();
+    let is_in_quarantine = writer.manifest.floor != EntryId::default() && writer.manifest.has_quarantined_files();
+    let outdated = |name: &String| name == manifest::BEFORE_QUARANTINE && !is_in_quarantine;
     let is_unused = |name: &&String| dropped.contains(name) || unlisted.contains(name) || stray(name) || outdated(name);
     let unused: Vec<&str> = names.iter().filter(is_unused).map(String::as_str).collect();
     remove_all(&*writer.disk, &unused)?;

@@ -198,6 +198,45 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
 }
 
 #[test]
+fn a_follower_drops_its_obsolete_files_for_a_snapshot_that_the_next_commit_needs() {
+    let flags = [&STEADY[..], &["--retain-log-bytes", "1MiB"]].concat();
+    let (mut cluster, disks) = start_on_disks(Cluster::new(3).with_flags(&flags), 2 * DISK);
+    let mut ledger = Ledger::default();
+    let (leader, _) = cluster.wait_leader();
+    let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let mut client = cluster.client_of(&[leader, other], TIMEOUT);
+    let mut write_keys = |count: u64| {
+        for number in 0..count {
+            assert!(ledger.set(&mut client, number.to_string().as_bytes(), vec![count as u8; 5 * VALUE]));
+        }
+    };
+    write_keys(DISK / (5 * VALUE as u64));
+    cluster.wait_caught_up(leader);
+    let last = cluster.wait_leader().1.number("last_index");
+    cluster.nodes[away].kill();
+    write_keys(100);
+    cluster.nodes[leader].wait_status("has compacted its log", |status| status.number("first_index") > last + 1);
+
+    cluster.nodes[other].kill();
+    if let SmallDisk::Simulated(_) = disks[away] {
+        disks[away].take(DISK + 4 * MIB);
+    }
+    cluster.nodes[away].start();
+    cluster.nodes[away].wait_logged("obsolete files: dropping them");
+    disks[away].free_if_simulated();
+    cluster.nodes[away].wait_status("is refilled", |status| {
+        assert!(status.0["lost_to_damage"].is_null(), "a drop is no corruption");
+        status.number("applied_index") >= last + 100
+    });
+
+    // Only the refilled node has the last write, so it must lead and serve all values.
+    write(&cluster, &[leader, away], &mut ledger, "after", 1);
+    cluster.nodes[leader].kill();
+    cluster.nodes[other].start();
+    ledger.verify(&mut cluster.client_of(&[away], TIMEOUT));
+}
+
+#[test]
 fn deleting_keys_frees_space_on_full_disks() {
     for count in [1, 3] {
         let (mut cluster, disks) = cluster_on_small_disks(count);

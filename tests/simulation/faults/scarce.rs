@@ -28,7 +28,7 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan) {
     wait_for(world, "does not agree after its backlog", |world| agree(world, 0));
 }
 
-fn consume_all(world: &mut World) {
+pub(super) fn consume_all(world: &mut World) {
     world.backlog.mode = BacklogMode::Consuming;
     wait_for(world, "does not let its consumer delete the jobs", |world| !world.has_jobs());
 }

@@ -300,6 +300,12 @@ impl Oracle {
         self.nodes[node].installing = Some(last.index);
     }
 
+    /// Checks that a node's files are obsolete: the entry `last` is committed, and its log lacks that entry.
+    pub(crate) fn drops_files(&self, node: usize, last: EntryId) {
+        let shared = common_prefix(self.compacted(node, last), &self.nodes[node].terms);
+        assert!(shared < last.index, "{node} drops its files for a snapshot up to {last}, which its log holds");
+    }
+
     /// Records that a job has replaced a node's log by a snapshot up to `last`.
     pub(crate) fn replaced(&mut self, node: usize, last: EntryId) {
         self.nodes[node].on_disk = self.committed[..last.index as usize].to_vec();

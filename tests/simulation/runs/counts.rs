@@ -54,6 +54,11 @@ counts! {
     snapshots_resumed: "snapshots resumed" COVERED,
     /// Snapshots for which the receiver had no disk space.
     snapshots_full: "snapshots without space",
+    snapshots_checked: "snapshots checked",
+    checks_failed: "checks that found corruption",
+    file_drops: "drops of obsolete files",
+    quarantines_dropped: "drops of quarantined files",
+    quarantines_kept: "quarantines kept without room",
     /// Snapshots that arrived completely.
     snapshots_received: "snapshots received",
     /// Of these, snapshots that had arrived before.

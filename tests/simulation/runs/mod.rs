@@ -23,6 +23,7 @@ use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
+use crate::simulation::faults::absences::endure_absence;
 use crate::simulation::faults::full::endure_full_disks;
 use crate::simulation::faults::scarce::{endure_backlog, expect_producer, outlast_absent_voters};
 use crate::simulation::oracles::time::all_have_expired;
@@ -156,7 +157,9 @@ fn play(world: &mut World) -> RunReport {
     if is_whole && world.plan.fills_disks {
         endure_full_disks(world);
     }
-    if is_whole && let Some(scarcity) = world.plan.scarcity {
+    if is_whole && world.plan.has_absences() {
+        endure_absence(world);
+    } else if is_whole && let Some(scarcity) = world.plan.scarcity {
         endure_backlog(world, scarcity);
     }
     for node in 0..world.members.len() {

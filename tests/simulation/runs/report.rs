@@ -115,6 +115,17 @@ impl SwarmProgress {
         counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
 
+    pub(crate) fn missing_drops(&self) -> Vec<&'static str> {
+        let counted = [
+            ("drops of obsolete files", self.counts.file_drops),
+            ("drops of quarantined files", self.counts.quarantines_dropped),
+            ("quarantines kept without room", self.counts.quarantines_kept),
+            ("checks that found corruption", self.counts.checks_failed),
+            ("evictions", self.counts.evicted),
+        ];
+        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
+    }
+
     pub(crate) fn missing_shortages(&self) -> Vec<&'static str> {
         let counted = [
             ("refusals in the headroom", self.counts.refused_for_headroom),

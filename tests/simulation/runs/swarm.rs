@@ -29,6 +29,7 @@ const NO_PANIC: &str = "no thread panics while it holds the lock";
 
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
+        _ if plan.has_absences() => "no_absence",
         Plan { scarcity: Some(_), .. } => "no_shortage",
         Plan { wrong_wall_clocks: Some(_), .. } => "no_wall_clock",
         Plan { large_above: Some(_), .. } => "no_large_entry",
@@ -107,6 +108,12 @@ fn no_large_entry_violates_anything() {
 fn no_wall_clock_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_WALL_CLOCKS;
     try_seeds(rounds(usual, thorough), Plan::with_wall_clocks, usual, SwarmProgress::missing_outages);
+}
+
+/// Nodes miss the retained log while the disks stay up to 60 % full. Each catches up unaided, or reports why not.
+#[test]
+fn no_absence_violates_anything() {
+    try_seeds(rounds(6, 200), Plan::with_absences, 100, SwarmProgress::missing_drops);
 }
 
 /// A producer fills small disks and a small index. It never gets the headroom, and is accepted once space returns.

@@ -18,6 +18,7 @@ use crate::simulation::world::{SimEvent, World};
 /// The client id of the producer's plain writes.
 pub(crate) const PRODUCER: u64 = u64::MAX - 13;
 const JOBS: &str = "job";
+const CACHE: &str = "cache";
 /// Some jobs are items of this list. The executor must tell its producers from its workers.
 const LIST: &[u8] = b"backlog";
 const CACHE_TTL_MS: u64 = 8_000;
@@ -31,6 +32,10 @@ pub(crate) enum BacklogMode {
     Mixed,
     Producing,
     Consuming,
+    /// The producer writes random ones of so many keys, and the missing ones first.
+    Overwriting(u64),
+    /// The producer writes cache entries, which the leader evicts.
+    Caching,
 }
 
 #[derive(Default)]
@@ -52,7 +57,11 @@ impl World {
         self.schedule(self.now + pause, SimEvent::Backlog);
         let Some(node) = self.leader().filter(|leader| self.members[*leader].paused_until <= self.now) else { return };
         match self.backlog.mode {
-            BacklogMode::Producing => self.produce(node, plan, false),
+            BacklogMode::Producing | BacklogMode::Overwriting(_) => self.produce(node, plan, false),
+            BacklogMode::Caching => {
+                self.keep_evicting(node, CACHE.as_bytes());
+                self.produce(node, plan, true);
+            }
             BacklogMode::Consuming => self.consume(node, 8),
             BacklogMode::Mixed if self.quiet => {}
             BacklogMode::Mixed => match self.random.below(100) {
@@ -81,7 +90,15 @@ impl World {
         let Some(permit) = process.traffic.enter(true) else { return };
         self.backlog.sent += 1;
         let slot = self.backlog.sent;
-        let key = format!("{}{slot:0>width$}", if is_cached { "cache" } else { JOBS }, width = plan.key_bytes);
+        let name =
+            |number| format!("{}{number:0>width$}", if is_cached { CACHE } else { JOBS }, width = plan.key_bytes);
+        let key = match self.backlog.mode {
+            BacklogMode::Overwriting(keys) if process.store.lookup(name(slot % keys).as_bytes()).is_none() => {
+                name(slot % keys)
+            }
+            BacklogMode::Overwriting(keys) => name(self.random.below(keys)),
+            _ => name(slot),
+        };
         let key = key.as_bytes();
         let value = &vec![7; self.random.between(plan.value_bytes) as usize];
         let mut batch = ClientBatch::writes(PRODUCER, [slot], Vec::new(), 1_000, Permissions::Root);
@@ -131,11 +148,11 @@ impl World {
     }
 
     /// Whether a node's measurements leave a producer nothing but the headroom, by the rule in the manual.
-    pub(super) fn has_only_headroom(&self, node: usize) -> bool {
+    pub(super) fn has_only_headroom(&self, node: usize, segment_capacity: u64) -> bool {
         let Some(plan) = self.plan.scarcity else { return false };
         let process = self.members[node].running();
         let measured = process.shared.surroundings.latest();
-        let default = (4 * self.plan.segment_bytes).min(measured.majority_disk.size / 16);
+        let default = (4 * segment_capacity).min(measured.majority_disk.size / 16);
         let default = if Feature::Headroom.is_available_at(process.read_queue.level()) { default } else { 0 };
         let mut capacities = measured.own_index_capacity.into_iter().chain(measured.peers_index_capacity);
         measured.majority_disk.free < plan.headroom_bytes.unwrap_or(default)

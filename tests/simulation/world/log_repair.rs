@@ -242,6 +242,12 @@ impl World {
 
     /// Collects the data status of all peers for a running node with corruption.
     pub(crate) fn ask_all(&mut self, node: usize) {
+        let statuses = self.data_statuses(node);
+        self.feed(node, Event::Standings(statuses));
+        self.wake_soon(node);
+    }
+
+    pub(super) fn data_statuses(&mut self, node: usize) -> Vec<(NodeId, DataStatus)> {
         let mut statuses = Vec::new();
         let peers: BTreeSet<usize> = self.links_of(node).into_iter().map(|(peer, _)| peer).collect();
         for peer in peers {
@@ -249,8 +255,7 @@ impl World {
                 statuses.extend(self.data_status(peer).map(|status| (number_of(peer), status)));
             }
         }
-        self.feed(node, Event::Standings(statuses));
-        self.wake_soon(node);
+        statuses
     }
 
     fn data_status(&mut self, peer: usize) -> Option<DataStatus> {

@@ -10,6 +10,7 @@
 //! | `disk_threads` | a member's preparer, hinter and merger |
 //! | `vitals` | a member's measurements and stats |
 //! | `drains` | members that drain before a stop or their removal |
+//! | `dropped_files` | nodes that drop their files to make room for a snapshot |
 //! | `backlog` | a producer and a consumer, on small disks and with a small index |
 //! | `network` | links between members |
 //! | `transfers` | snapshot transfers |
@@ -42,6 +43,7 @@ pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
 mod drains;
+mod dropped_files;
 mod eviction;
 mod executors;
 mod follower_reads;

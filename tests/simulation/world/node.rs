@@ -15,6 +15,7 @@ use apexkv::peers::members::identity::{IdentityError, ThisNode};
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
+use apexkv::peers::snapshot_room::NoRoom;
 use apexkv::peers::wire::handshake::{
     Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, bare_hello,
 };
@@ -53,7 +54,7 @@ use apexkv::storage::recovery::{OpenedStorage, Workers};
 use apexkv::storage::repair::OpenOutcome;
 
 use crate::simulation::faults::corruption::RolledBack;
-use crate::simulation::plan::Time;
+use crate::simulation::plan::{Death, Time};
 use crate::simulation::world::World;
 use crate::simulation::world::admission::Traffic;
 use crate::simulation::world::executors::NodeExecutors;
@@ -185,6 +186,8 @@ pub(crate) struct NodeProcess {
     pub(crate) scrubbing: Option<ScrubJob>,
     /// A node receives one snapshot at a time.
     pub(crate) arriving: Option<Arriving>,
+    /// Why the last snapshot was refused. The status reports this.
+    pub(crate) no_room: Option<NoRoom>,
     /// The times that the Raft turn has published. `shared.time` gets a copy that the real clock cannot age.
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) shared: Arc<SharedState>,
@@ -226,6 +229,8 @@ pub(crate) struct SimulatedNode {
     pub(crate) has_new_release: bool,
     /// Whether a snapshot was installed while the node had a vote floor.
     pub(crate) filled_by_snapshot: bool,
+    /// The next start loses its power after so many operations of the disk.
+    pub(crate) start_fails_after: Option<(u64, Death)>,
     /// Whether the machine has power, so that its kernel resets dead connections.
     pub(crate) powered: bool,
     pub(crate) paused_until: Time,
@@ -269,6 +274,7 @@ impl SimulatedNode {
             incarnations: 0,
             has_new_release: false,
             filled_by_snapshot: false,
+            start_fails_after: None,
             powered: true,
             paused_until: 0,
             hung_until: 0,
@@ -334,8 +340,9 @@ pub(crate) struct RecoveredState {
     pub(crate) base: EntryId,
     /// The terms of the entries after the base.
     pub(crate) terms: Vec<u64>,
-    /// The vote floor: the last entry of a quarantined log, or zero if there is none.
+    /// The vote floor: the last entry of a quarantined or dropped log, or zero if there is none.
     pub(crate) floor: EntryId,
+    pub(crate) has_quarantined_files: bool,
 }
 
 /// Bootstraps a cluster. Returns its bootstrap record and the disks of its members.
@@ -506,6 +513,7 @@ pub(crate) fn assemble(
         merger_jobs: VecDeque::new(),
         scrubbing: None,
         arriving: None,
+        no_room: None,
         time,
         coordination: Requests::default(),
         pipelines,
@@ -521,7 +529,8 @@ pub(crate) fn assemble(
         exiting: false,
         _lock: opened.lock,
     };
-    Ok((process, RecoveredState { hard_state, base, terms, floor }))
+    let has_quarantined_files = process.snapshots.has_quarantined_files(floor);
+    Ok((process, RecoveredState { hard_state, base, terms, floor, has_quarantined_files }))
 }
 
 type Admitted = std::result::Result<(), IdentityError>;

@@ -39,6 +39,7 @@ impl World {
         if member.wiped {
             return self.start_wiped(node);
         }
+        self.interrupt_removal(node);
         let seed = self.random.number();
         match start(self, node, seed) {
             Ok(StartOutcome::Running(begun)) => self.has_started(node, begun.0, begun.1),
@@ -273,13 +274,17 @@ impl World {
             return self.fatal(node, &error);
         }
         let intact = self.members[node].rolled_back.is_none();
-        let Some(process) = &mut self.members[node].process else { return };
-        let incarnation = process.incarnation;
         for job in &jobs {
             let Job::Install(installation) = job else { continue };
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
-            self.oracle.installs(node, installation.last);
+            if installation.only_drops_files() {
+                self.drops_files(node, installation.last);
+            } else {
+                self.oracle.installs(node, installation.last);
+            }
         }
+        let Some(process) = &mut self.members[node].process else { return };
+        let incarnation = process.incarnation;
         if jobs.iter().any(|job| matches!(job, Job::Batch(batch) if batch.starts_segment_without_fill())) {
             assert!(self.oracle.levels.raised_at.is_some(), "{node} writes to a segment without fill at level 1");
             self.counts.segments_without_fill += 1;
@@ -450,11 +455,12 @@ fn run_observed(node: usize, writer: &mut LogWriter, job: Job, oracle: Option<&m
             let entries = batch.entries();
             writer.run(job).inspect(|_| oracle.written(node, &entries))
         }
-        Job::Install(installation) => {
+        Job::Install(installation) if !installation.only_drops_files() => {
             let last = installation.last;
             writer.run(job).inspect(|_| oracle.replaced(node, last))
         }
         Job::Seal(_)
+        | Job::Install(_)
         | Job::List(_)
         | Job::Hint(_)
         | Job::Retire(_)

@@ -35,7 +35,9 @@ pub(crate) struct InjectedCorruption {
     in_manifest: bool,
     /// Whether the log is quarantined and not refilled yet.
     quarantined: bool,
-    /// The incarnation in which the last quarantine began.
+    /// Whether the last process has issued the job that drops all files. That is no corruption.
+    pub(super) may_have_dropped: bool,
+    /// The incarnation in which the log was last quarantined or dropped.
     quarantined_since: u64,
     /// Whether the disk was wiped or restored, or has lost writes.
     pub(crate) stale: bool,
@@ -125,7 +127,11 @@ impl World {
     pub(crate) fn note_repair(&mut self, node: usize, found: &RecoveredState, quarantined: bool, guessed: bool) {
         let member = &mut self.members[node];
         let before = member.corruption.quarantined;
-        if quarantined {
+        let may_have_dropped = std::mem::take(&mut member.corruption.may_have_dropped);
+        if quarantined && may_have_dropped && !found.has_quarantined_files {
+            member.corruption.in_manifest = false;
+            member.corruption.quarantined_since = member.incarnations;
+        } else if quarantined {
             // A stale copy of a quarantined log ends earlier, and its floor covers the rest too.
             assert!(
                 member.corruption.since_quarantine || member.corruption.stale,
@@ -138,7 +144,7 @@ impl World {
             (member.corruption.since_quarantine, member.corruption.in_manifest, member.corruption.quarantined_since) =
                 (false, false, member.incarnations);
         }
-        member.corruption.quarantined = found.floor.term > 0;
+        member.corruption.quarantined = found.has_quarantined_files;
         if before && !member.corruption.quarantined {
             self.counts.heals += 1;
         }
@@ -168,8 +174,10 @@ impl World {
     /// Real links deliver nothing from a process that has been replaced. Its acknowledgements could name entries that
     /// are now quarantined, and a node with a quarantined log relies on the current leader.
     pub(crate) fn is_outdated(&self, from: usize, to: usize, incarnation: u64) -> bool {
+        let receiver = &self.members[to];
+        let has_floor = receiver.process.as_ref().is_some_and(|process| process.position.latest().floor.term > 0);
         incarnation < self.members[from].corruption.quarantined_since
-            || self.members[to].corruption.quarantined && incarnation != self.members[from].incarnations
+            || (receiver.corruption.quarantined || has_floor) && incarnation != self.members[from].incarnations
     }
 
     // ---- corruption found at run time ----

@@ -5,9 +5,13 @@
 //! after the last chunk that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot
 //! may be offered again.
 
+use apexkv::error::Error;
 use apexkv::peers::members::identity::judge;
+use apexkv::peers::snapshot_room::RoomDecision;
 use apexkv::peers::wire::handshake::LinkClass;
+use apexkv::peers::wire::snapshot_offer::Offer;
 use apexkv::replica::actions::OutgoingSnapshot;
+use apexkv::replica::control::Control;
 use apexkv::runtime::mailbox::bounded;
 use apexkv::storage::compaction::snapshot::{Snapshot, SnapshotError, SnapshotPosition, SnapshotReader};
 use apexkv::storage::files::membership::MembershipEntry;
@@ -34,7 +38,9 @@ pub(crate) enum TransferStep {
     Dial,
     /// The receiver is asked for its position.
     Begin,
-    /// The sender learns that position.
+    /// The sender checks the records from this position on.
+    Check(SnapshotPosition),
+    /// The sender learns the receiver's position.
     Resume(SnapshotPosition),
     /// Records from this position on arrive.
     Chunk(SnapshotPosition, Vec<u8>),
@@ -58,6 +64,7 @@ pub(crate) struct SnapshotTransfer {
     reader: Option<SnapshotReader>,
     /// The number of the current connection. Steps of older connections are ignored.
     connection: u64,
+    offer: Offer,
     /// The snapshot has arrived completely.
     arrived: bool,
     /// Whether the sender took its disk for full meanwhile, so that it may have compacted the entries after the
@@ -69,7 +76,11 @@ impl SnapshotTransfer {
     /// Returns the node whose threads handle a step.
     pub(crate) fn actor(&self, step: &TransferStep) -> usize {
         match step {
-            TransferStep::Dial | TransferStep::Resume(_) | TransferStep::Done | TransferStep::Failed => self.from,
+            TransferStep::Dial
+            | TransferStep::Check(_)
+            | TransferStep::Resume(_)
+            | TransferStep::Done
+            | TransferStep::Failed => self.from,
             TransferStep::Begin | TransferStep::Chunk(..) | TransferStep::End(_) => self.to,
         }
     }
@@ -99,6 +110,7 @@ impl World {
             snapshot,
             reader: None,
             connection: 0,
+            offer: Offer::default(),
             arrived: false,
             sender_was_full: false,
         });
@@ -123,6 +135,7 @@ impl World {
         }
         match step {
             TransferStep::Dial => return self.dial_transfer(number),
+            TransferStep::Check(position) => return self.check_chunk(number, position),
             TransferStep::Failed => return self.end_transfer(number),
             _ => {}
         }
@@ -144,7 +157,9 @@ impl World {
             TransferStep::Resume(position) => self.read_chunk(number, position),
             TransferStep::Chunk(position, records) => self.store_chunk(number, position, &records),
             TransferStep::End(membership) => self.finish_receiving(number, membership),
-            TransferStep::Done | TransferStep::Failed | TransferStep::Dial => self.end_transfer(number),
+            TransferStep::Done | TransferStep::Failed | TransferStep::Dial | TransferStep::Check(_) => {
+                self.end_transfer(number)
+            }
         }
     }
 
@@ -186,6 +201,12 @@ impl World {
         if process.position.latest().term != term {
             return self.end_transfer(number);
         }
+        let transfer = &mut self.transfers[number];
+        let Some(snapshot) = &transfer.snapshot else { return };
+        match process.snapshots.measure(snapshot, &mut || Ok(())) {
+            Ok(size) => transfer.offer.size = size,
+            Err(error) => return self.cannot_read(number, &error),
+        }
         let hello = process.hello(&self.bootstrap, LinkClass::Bulk);
         let mark = process.watermarks.of(Some(number_of(to)), &process.position);
         if !self.can_connect(from, to) {
@@ -218,7 +239,7 @@ impl World {
     fn begin_receiving(&mut self, number: usize) {
         let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
         let Some(snapshot) = &self.transfers[number].snapshot else { return };
-        let (last, hash) = (snapshot.last, snapshot.hash);
+        let (last, hash, files) = (snapshot.last, snapshot.hash, snapshot.files());
         let pause = self.latency(to, from);
         let Some(process) = &mut self.members[to].process else { return };
         let position = process.position.latest();
@@ -229,8 +250,23 @@ impl World {
             self.counts.snapshots_repeated += u64::from(self.transfers[number].arrived);
             return self.step_later(number, pause, TransferStep::Done);
         }
-        let known = process.arriving.take_if(|arriving| arriving.number == number);
         // The files of another unfinished transfer are removed.
+        let known = process.arriving.take().filter(|arriving| arriving.number == number);
+        if known.is_none() {
+            match self.decide_room(to, self.transfers[number].offer, files) {
+                RoomDecision::Receive => {}
+                RoomDecision::CheckFirst => {
+                    self.counts.snapshots_checked += 1;
+                    return self.step_later(number, pause, TransferStep::Check(SnapshotPosition::default()));
+                }
+                RoomDecision::DropFiles => {
+                    self.post_control(to, Control::DropFiles { last, term, unwanted: bounded(1).0 });
+                    return self.break_transfer(number);
+                }
+                RoomDecision::Refuse(_) => return self.step_later(number, pause, TransferStep::Failed),
+            }
+        }
+        let process = self.members[to].running_mut();
         let arriving = known.unwrap_or_else(|| Arriving { number, writer: process.snapshots.begin(last, hash) });
         let position = arriving.writer.position();
         process.arriving = Some(arriving);
@@ -238,8 +274,46 @@ impl World {
         self.step_later(number, pause, TransferStep::Resume(position));
     }
 
-    /// Reads the next chunk on the sender.
+    /// Reads the next chunk on the sender without sending it. After the last chunk, the sender dials again.
+    fn check_chunk(&mut self, number: usize, position: SnapshotPosition) {
+        if !self.report_progress(number) {
+            return self.end_transfer(number);
+        }
+        let pause = self.disk_time_of(number, true);
+        let SnapshotTransfer { from, snapshot: Some(snapshot), offer, .. } = &mut self.transfers[number] else {
+            return;
+        };
+        let mut reader = self.members[*from].running().snapshots.read(snapshot.clone(), position);
+        match reader.read(self.plan.chunk_bytes as usize, &mut Vec::new()) {
+            Ok(Some(_)) => self.step_later(number, pause, TransferStep::Check(reader.position())),
+            Ok(None) => {
+                offer.is_checked = true;
+                self.step_later(number, pause, TransferStep::Dial);
+            }
+            Err(error) => {
+                self.counts.checks_failed += 1;
+                self.cannot_read(number, &error);
+            }
+        }
+    }
+
+    /// Tells the sender's replica of progress. Returns whether the snapshot's term still lasts.
+    fn report_progress(&mut self, number: usize) -> bool {
+        let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
+        let replica = self.members[from].running_mut().replica_mut();
+        replica.on_control(Control::SnapshotProgress(number_of(to)));
+        replica.node().term() == term
+    }
+
+    fn cannot_read(&mut self, number: usize, error: &Error) {
+        let from = self.transfers[number].from;
+        self.end_transfer(number);
+        self.report_corruption(from, error);
+    }
+
+    /// Reads the next chunk on the sender. Its term may be over, which the receiver must notice.
     fn read_chunk(&mut self, number: usize, position: SnapshotPosition) {
+        self.report_progress(number);
         let pause = self.disk_time_of(number, true);
         let SnapshotTransfer { from, snapshot, reader, .. } = &mut self.transfers[number];
         let (from, Some(snapshot)) = (*from, snapshot) else { return };
@@ -256,10 +330,7 @@ impl World {
                 let membership = snapshot.membership.clone();
                 self.step_later(number, pause, TransferStep::End(membership));
             }
-            Err(error) => {
-                assert!(self.members[from].is_corrupt(), "{from} cannot read its snapshot: {error}");
-                self.end_transfer(number);
-            }
+            Err(error) => self.cannot_read(number, &error),
         }
     }
 

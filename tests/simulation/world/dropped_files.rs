@@ -1,0 +1,67 @@
+//! A node makes room for a snapshot with the real decision, and often loses its power while it drops its files.
+
+use apexkv::peers::members::known_members::KnownMembers;
+use apexkv::peers::snapshot_room::{OwnFiles, RoomDecision, decide, has_whole_majority};
+use apexkv::peers::wire::snapshot_offer::Offer;
+use apexkv::raft::{EntryId, quorum};
+
+use crate::simulation::plan::{Death, MILLISECOND};
+use crate::simulation::world::node::position_of;
+use crate::simulation::world::{SimEvent, World};
+
+impl World {
+    pub(super) fn decide_room(&mut self, node: usize, offer: Offer, files: u32) -> RoomDecision {
+        let process = self.members[node].running();
+        let position = process.position.latest();
+        let own_files = OwnFiles::of(position.last.index, process.snapshots.has_quarantined_files(position.floor));
+        let room = process.snapshots.room_for(offer.size, files);
+        let known = KnownMembers::of(&self.bootstrap, &position, &process.reported_membership);
+        let voters = known.newest().membership.config().voters;
+        let poll = || has_whole_majority(&voters, &self.data_statuses(node), position.floor);
+        let decision = decide(room, own_files, offer.is_checked, poll);
+        if decision == RoomDecision::DropFiles && self.members[node].corruption.is_quarantined() {
+            let is_whole = |voter| {
+                let member = &self.members[position_of(voter)];
+                member.process.is_some() && !member.corruption.is_quarantined()
+            };
+            assert!(quorum::reached(&voters, is_whole), "{node} drops quarantined files without a whole majority");
+            self.counts.quarantines_dropped += 1;
+        }
+        let member = &mut self.members[node];
+        assert!(decision == RoomDecision::Receive || member.may_be_full(self.now), "{node} has room: {decision:?}");
+        member.running_mut().no_room = match &decision {
+            RoomDecision::Refuse(cause) => Some(cause.clone()),
+            _ => None,
+        };
+        self.counts.snapshots_full += u64::from(member.running().no_room.is_some());
+        decision
+    }
+
+    /// Called when a replica has issued the job that drops its files for the snapshot up to `last`.
+    pub(super) fn drops_files(&mut self, node: usize, last: EntryId) {
+        self.oracle.drops_files(node, last);
+        self.counts.file_drops += 1;
+        self.members[node].corruption.may_have_dropped = true;
+        if !self.plan.has_absences() {
+            return;
+        }
+        let death = *self.random.pick(&[Death::Kill, Death::Tear, Death::LoseAll]);
+        let down = self.random.below(100 * MILLISECOND);
+        match self.random.below(3) {
+            0 => {
+                let delay = self.random.spread(self.plan.sync);
+                self.schedule(self.now + delay, SimEvent::CutPower { node, death, down });
+            }
+            1 => self.members[node].start_fails_after = Some((self.random.between((1, 120)), death)),
+            _ => {}
+        }
+    }
+
+    /// Cuts the power during the start that removes the dropped files, if that is planned.
+    pub(super) fn interrupt_removal(&mut self, node: usize) {
+        if let Some((operations, death)) = self.members[node].start_fails_after.take() {
+            self.interrupted.insert(node, (death, MILLISECOND));
+            self.members[node].disk.power_off_at(operations);
+        }
+    }
+}
