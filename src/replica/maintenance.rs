@@ -6,6 +6,9 @@ use crate::storage::compaction::merge::TombstonePass;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+/// The next step towards free space follows the last within this many times `Limits::merge_look_ms`, if there is one.
+pub(super) const PROGRESS_INTERVALS: u64 = 3;
+
 /// The state of one kind of maintenance task.
 #[derive(Debug, Default)]
 pub(super) struct MaintenanceTask {

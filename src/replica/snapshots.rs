@@ -11,6 +11,7 @@ use crate::runtime::mailbox::Sender;
 use crate::storage::compaction::snapshot::ReceivedSnapshot;
 use crate::storage::log::jobs::Discarded;
 use std::collections::BTreeMap;
+use std::sync::Weak;
 
 /// The log is no longer kept for a follower that has installed a snapshot and then accepted no entry for this long.
 const PINNED_MS: u64 = 60_000;
@@ -26,6 +27,8 @@ pub(super) struct SnapshotTransfer {
     pub(super) advanced_at: u64,
     /// Bytes of the snapshot's files.
     pub(super) bytes: u64,
+    /// Alive while the sender pins the files. After a failure, the sender pauses without them.
+    pub(super) pin: Weak<()>,
     /// When sending ended.
     pub(super) ended: Option<u64>,
 }
@@ -80,10 +83,20 @@ impl PendingInstall {
     }
 }
 
+/// The merges for which a leader with a crowded disk postpones a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MergesAhead {
+    /// Heavy writes make garbage as fast as merges remove it.
+    pub(super) left: u64,
+    /// The wait ends at this time, unless a merge runs.
+    pub(super) until: u64,
+}
+
 /// The snapshots in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     pub(super) transfers: BTreeMap<NodeId, SnapshotTransfer>,
+    pub(super) merges_ahead: Option<MergesAhead>,
     /// Waits until all other work has finished. The term is that of the snapshot's sender.
     pub(super) pending: Option<(PendingInstall, u64)>,
     /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.

@@ -2,6 +2,7 @@
 
 use crate::raft::{EntryId, NodeId, PeerProgress};
 use crate::replica::Replica;
+use crate::replica::maintenance::PROGRESS_INTERVALS;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
@@ -21,8 +22,6 @@ const QUIET_GAIN_DIVISOR: u64 = 2;
 /// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted
 /// none for this many ticks. The member may be restarting or freeing space, and has no space for a snapshot.
 const RESTART_TICKS: u32 = 60_000;
-/// The next step towards free space follows the last within this many times `Limits::merge_look_ms`, if there is one.
-const PROGRESS_INTERVALS: u64 = 3;
 
 impl<C: Clone> Replica<C> {
     /// Starts all maintenance that is due. `lagging` lists the followers that need a snapshot.
@@ -148,11 +147,14 @@ impl<C: Clone> Replica<C> {
         self.request_retirement();
         let are_hints_withheld = self.withholds_hints();
         self.log.set_hints_withheld(are_hints_withheld);
+        let is_eager = self.space().merges_eagerly() || self.merges_ahead_of_snapshot();
         if self.maintenance.merge.may_begin(self.now)
-            && let Some(job) = self.log.next_merge(self.space().merges_eagerly()).or_else(|| self.tombstone_merge())
+            && !self.pauses_merges_for_snapshot()
+            && let Some(job) = self.log.next_merge(is_eager).or_else(|| self.tombstone_merge())
             && !self.defer_merge(&job)
         {
             self.maintenance.merge.running = true;
+            self.count_merge_ahead();
             self.actions.merge = Some(job);
         }
     }

@@ -38,7 +38,7 @@ impl<C: Clone> Replica<C> {
                 None => true,
                 Some(ended) => self.now < ended + RETRY_MS,
             });
-            if waits {
+            if waits || self.postpones_snapshot(peer) {
                 continue;
             }
             // A snapshot lists every file, so it is created only when it is sent.
@@ -50,6 +50,7 @@ impl<C: Clone> Replica<C> {
                 reached: last.index,
                 advanced_at: self.now,
                 bytes: snapshot.bytes(),
+                pin: snapshot.pin(),
                 ended: None,
             };
             self.snapshots.transfers.insert(peer, transfer);

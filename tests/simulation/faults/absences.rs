@@ -4,7 +4,7 @@
 use apexkv::peers::snapshot_room::NoRoom;
 
 use crate::simulation::faults::scarce::consume_all;
-use crate::simulation::plan::{Death, MILLISECOND, SECOND};
+use crate::simulation::plan::{Death, MILLISECOND, SECOND, ScarcityPlan};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
@@ -33,7 +33,7 @@ enum Return {
 pub(crate) fn endure_absence(world: &mut World) {
     use Return::*;
     let kind = *world.random.pick(&[UnderWrites, UnderEviction, Needed, TooSmall, Corrupt, ToCorruptLeader]);
-    let writes = fill_disks(world, kind == UnderEviction);
+    let writes = fill_disks(world, kind);
     let nodes = world.plan.nodes;
     let first = world.random.below(nodes as u64) as usize;
     let order: Vec<usize> = (0..nodes).map(|more| (first + more) % nodes).collect();
@@ -44,7 +44,7 @@ pub(crate) fn endure_absence(world: &mut World) {
     let dying = &others[..minority];
     miss_log(world, absent, writes);
     match kind {
-        UnderWrites | UnderEviction => {}
+        UnderWrites | UnderEviction => pace_writes(world),
         Needed => return_as_needed(world, absent, dying, writes),
         TooSmall => return_without_room(world, absent[0]),
         Corrupt => return_corrupt(world, absent[0], dying),
@@ -62,7 +62,8 @@ pub(crate) fn endure_absence(world: &mut World) {
 }
 
 /// Returns the writes that keep the disks this full.
-fn fill_disks(world: &mut World, is_cache: bool) -> BacklogMode {
+fn fill_disks(world: &mut World, kind: Return) -> BacklogMode {
+    let is_cache = kind == Return::UnderEviction;
     consume_all(world);
     let disk_bytes = DISK_SEGMENTS * world.plan.segment_bytes;
     for member in &mut world.members {
@@ -72,10 +73,11 @@ fn fill_disks(world: &mut World, is_cache: bool) -> BacklogMode {
     let data_bytes = disk_bytes * world.random.between((45, 60)) / 100;
     let writes = if is_cache { BacklogMode::Caching } else { BacklogMode::Overwriting(data_bytes / RECORD_BYTES) };
     world.backlog.mode = writes;
+    // After so many writes, garbage takes as much of the disks as compaction allows.
     let enough = world.oracle.commit() + disk_bytes / RECORD_BYTES;
     wait_for(world, "does not take data for half of its disks", |world| {
         let has_data = world.processes(0).all(|process| process.store.live_bytes() >= data_bytes * 9 / 10);
-        if is_cache { world.oracle.commit() >= enough } else { has_data }
+        if is_cache || kind == Return::UnderWrites { world.oracle.commit() >= enough } else { has_data }
     });
     world.backlog.mode = BacklogMode::Mixed;
     wait_for(world, "does not agree on half-full disks", |world| agree(world, 0));
@@ -92,6 +94,17 @@ fn miss_log(world: &mut World, absent: &[usize], writes: BacklogMode) {
     });
     world.backlog.mode = BacklogMode::Mixed;
     wait_for(world, "does not agree without a minority", |world| agree(world, mask_of(absent)));
+}
+
+/// Lets the producer write at an eighth of a transfer's rate. Faster writes may not fit on the leader's disk meanwhile,
+/// which is a limit that the manual states.
+fn pace_writes(world: &mut World) {
+    let plan = &mut world.plan;
+    plan.chunk_pause = (40 * MILLISECOND, 40 * MILLISECOND);
+    plan.sync.1 = plan.sync.1.min(2 * MILLISECOND);
+    plan.latency.1 = plan.latency.1.min(MILLISECOND);
+    let think = 8 * plan.chunk_pause.0 * RECORD_BYTES / plan.chunk_bytes;
+    plan.scarcity = plan.scarcity.map(|scarcity| ScarcityPlan { think: (think, think), ..scarcity });
 }
 
 fn return_as_needed(world: &mut World, absent: &[usize], dying: &[usize], writes: BacklogMode) {

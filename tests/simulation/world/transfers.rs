@@ -12,6 +12,7 @@ use apexkv::peers::wire::handshake::LinkClass;
 use apexkv::peers::wire::snapshot_offer::Offer;
 use apexkv::replica::actions::OutgoingSnapshot;
 use apexkv::replica::control::Control;
+use apexkv::replica::event::Event;
 use apexkv::runtime::mailbox::bounded;
 use apexkv::storage::compaction::snapshot::{Snapshot, SnapshotError, SnapshotPosition, SnapshotReader};
 use apexkv::storage::files::membership::MembershipEntry;
@@ -92,6 +93,9 @@ impl World {
         let OutgoingSnapshot { to, term, snapshot } = outgoing;
         let to = position_of(to);
         let Some(process) = &self.members[from].process else { return };
+        if !process.registry.alive(number_of(to)) {
+            return self.post(from, Event::SnapshotEnded(number_of(to)));
+        }
         let sender_incarnation = process.incarnation;
         let under_way = |other: &SnapshotTransfer| {
             (other.from, other.to, other.sender_incarnation) == (from, to, sender_incarnation)
