@@ -205,6 +205,9 @@ fn member(status: &StatusView) -> Option<String> {
 }
 
 fn log(status: &StatusView) -> Option<String> {
+    if let Some(fork) = status.position.fork() {
+        return Some(format!("is forked: {fork}; `apexkv-client status` names the remedy"));
+    }
     let position = status.position.latest();
     let Some(member) = status.member.get() else {
         let reason =

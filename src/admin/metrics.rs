@@ -27,7 +27,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     text.counter("log_lines_lost_total", "Log lines dropped because standard error was too slow.", lost);
     let help = "Log segments that were started without fill, under bulk load.";
     text.counter("log_segments_without_fill_total", help, status.segments_without_fill.get() as f64);
-    add_position(&mut text, &position);
+    add_position(&mut text, &position, status.position.fork().is_some());
     for (cause, urgency) in status.problems().by_cause() {
         let help = "The problems of this node, by cause: 0 none, 1 notice, 2 warning, 3 critical.";
         let value = urgency.map_or(0, |urgency| urgency as u8);
@@ -70,7 +70,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     text.finish()
 }
 
-fn add_position(text: &mut MetricsText, position: &Position) {
+fn add_position(text: &mut MetricsText, position: &Position, is_forked: bool) {
     let flag = |flag: bool| u64::from(flag);
     let gauges = [
         ("raft_term", "Current Raft term.", position.term),
@@ -94,8 +94,8 @@ fn add_position(text: &mut MetricsText, position: &Position) {
         ("storage_damaged", "Whether corrupt data was found on this node.", flag(position.damage.is_some())),
         (
             "state_diverged",
-            "Whether the nodes hold different data, and no majority agrees.",
-            flag(position.state_hash_alarm.is_some()),
+            "Whether this node's log contradicts the leader's, or no majority holds the same data.",
+            flag(is_forked || position.state_hash_alarm.is_some()),
         ),
     ];
     for (metric, help, number) in gauges {

@@ -1,6 +1,7 @@
 //! Black-box tests of the admin port. Each limit and each status code has a row in `ROWS`.
 
 use super::*;
+use crate::raft::{EntryId, Fork};
 use crate::replica::position::Position;
 use crate::runtime::metrics::Metrics;
 use apexkv_client::user::Hash;
@@ -308,6 +309,23 @@ fn a_node_is_not_ready_while_its_log_is_repaired() {
         answer.starts_with("HTTP/1.1 503 ") && answer.contains("[-] log: is being repaired from the other nodes\n"),
         "{answer}"
     );
+}
+
+#[test]
+fn a_fork_shows_in_readiness_and_in_the_metrics() {
+    let (address, status) = started();
+    let fork = Fork { committed: EntryId { term: 1, index: 7 }, from_leader: EntryId { term: 2, index: 5 } };
+    for fork in [Some(fork), None] {
+        status.position.publish_fork(fork);
+        for (path, line) in [
+            ("/readyz", "[-] log: is forked"),
+            ("/metrics", "apexkv_state_diverged 1"),
+            ("/metrics", "apexkv_problem{cause=\"divergence\"} 3"),
+        ] {
+            let answer = exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+            assert_eq!(answer.contains(line), fork.is_some(), "{line}: {answer}");
+        }
+    }
 }
 
 #[test]

@@ -88,7 +88,7 @@ groups:
       - alert: ApexKVDiverged
         expr: apexkv_state_diverged == 1
         labels: { severity: critical }
-        annotations: { summary: "The nodes hold different data, and no majority agrees: see state_hash_alarm in /status" }
+        annotations: { summary: "The nodes hold different data. Before you restart {{ $labels.instance }}, read the remedy in apexkv-client status" }
       - alert: ApexKVCertificateEnds
         # The metric is 0 on a node without TLS.
         expr: (apexkv_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400

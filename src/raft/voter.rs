@@ -71,7 +71,9 @@ impl Node {
             self.adopt_term(term);
         }
         let can_vote = self.hard_state.vote.is_none() || self.hard_state.vote == Some(from);
-        let granted = can_vote && self.is_up_to_date(last) && self.leader.is_none();
+        // Two nodes of the other branch would hand leadership to each other for ever, although neither can commit.
+        let prolongs_fork = transfer && self.fork.is_some() && last.term > self.log_terms.last().term;
+        let granted = can_vote && self.is_up_to_date(last) && self.leader.is_none() && !prolongs_fork;
         if granted {
             self.become_follower(None);
             self.hard_state.vote = Some(from);

@@ -10,7 +10,7 @@
 //!    are a majority, that confirms the term. Otherwise a ReadIndex round does.
 //! 3. The follower learns that the read point is committed, applies it, and then looks the keys up.
 
-use crate::raft::{NodeId, quorum};
+use crate::raft::{Message, NodeId, quorum};
 use crate::replica::position::Position;
 use crate::replica::reads::ReadIndexQueue;
 use crate::storage::files::expiry_field::ExpiryTime;
@@ -37,7 +37,10 @@ pub(crate) enum Verdict {
 pub(crate) fn followed_term(position: &Position, leader: NodeId) -> Option<u64> {
     let answer = position.answer.as_ref()?;
     let is_intact = !position.without_state && position.damage.is_none();
-    (answer.to == leader && is_intact).then_some(answer.term)
+    // A read point is a bare index, at which a forked node has applied another entry.
+    let matches_leader =
+        matches!(answer.message, Message::HeartbeatReply { verified, .. } if verified >= position.commit);
+    (answer.to == leader && is_intact && matches_leader).then_some(answer.term)
 }
 
 /// Decides on a request of `follower`. `position` must be taken after the request has arrived.

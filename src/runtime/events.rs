@@ -80,6 +80,7 @@ const ADDED: &[(&str, &str)] = &[
     ("forward_restored", "the forwarding link is open again"),
     ("founded_file", "this member could not create the file of --founded-file"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
+    ("log_forked", "this node's committed log contradicts the leader's, or matches it again"),
     ("migrated", "a data directory of an older format was migrated"),
     ("notifications_lost", "the leader has dropped keyspace notifications for lack of time or space"),
     ("problem", "something refuses requests, or soon will; see `problems` in STATUS"),

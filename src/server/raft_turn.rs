@@ -3,6 +3,7 @@
 //! A turn gives the [`Replica`] its inputs, flushes it, publishes its state, and hands the resulting work to the host.
 //! Nothing else in the server changes the replica or publishes its state, so this order stands only here.
 
+use crate::raft::Fork;
 use crate::replica::Replica;
 use crate::replica::actions::Actions;
 use crate::replica::admission::{AdmissionControl, AdmissionState};
@@ -64,6 +65,8 @@ pub(crate) struct ReplicaDriver<C> {
     timeout_reporter: TimeoutReporter,
     /// The position that was published last.
     position: Arc<Position>,
+    /// The fork that was published last.
+    fork: Option<Fork>,
     /// The machine's clock, as far as the replica has been ticked.
     last_tick: Duration,
     /// How long after `last_tick` the next turn was due, in milliseconds.
@@ -84,6 +87,7 @@ impl<C: Clone> ReplicaDriver<C> {
         let driver = ReplicaDriver {
             // Entries applied before this start are not counted in the metrics.
             position: Arc::new(Position { applied: replica.position().applied, ..Position::default() }),
+            fork: None,
             replica,
             published,
             gatekeeper,
@@ -227,12 +231,29 @@ impl<C: Clone> ReplicaDriver<C> {
         read_queue.set_serving(self.replica.serving());
         read_queue.set_overdue(self.replica.overdue());
         read_queue.lease().set_end(self.replica.read_lease_end());
+        self.publish_fork();
         self.publish_position(host);
         // This comes last, so that a request that has waited for a leadership transfer sees the step-down.
         let admission = self.replica.admission();
         if self.published.admission.state() != admission {
             self.published.admission.set_state(admission);
         }
+    }
+
+    fn publish_fork(&mut self) {
+        let fork = self.replica.node().fork();
+        if fork == self.fork {
+            return;
+        }
+        match fork {
+            Some(fork) => log::error!(
+                target: "log_forked",
+                "{fork}; stop this node, save its data directory, and then replace the node"
+            ),
+            None => log::info!(target: "log_forked", "the fork has ended: the new leader has this node's entries"),
+        }
+        self.published.position.publish_fork(fork);
+        self.fork = fork;
     }
 
     fn publish_position(&mut self, host: &mut impl RaftHost<C>) {

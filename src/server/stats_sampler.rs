@@ -50,7 +50,7 @@ impl StatsSampler {
         let store = status.member.get().map(|member| &member.store);
         let stats = NodeStats {
             damaged: position.damage.is_some(),
-            differs: position.state_hash_alarm.is_some(),
+            differs: position.state_hash_alarm.is_some() || status.position.fork().is_some(),
             keys: store.map_or(0, |store| store.keys_of_all_databases()),
             index_bytes: store.map_or(0, |store| store.index_bytes()),
             disk_bytes: position.disk_bytes,

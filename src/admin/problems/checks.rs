@@ -7,7 +7,7 @@ use crate::net::tls::expiry::{CA_REMEDY, EXPIRY_WARNING, Expiry, describe_ca_end
 use crate::peers::Peers;
 use crate::peers::majority::describe_loss;
 use crate::peers::snapshot_room::NoRoom;
-use crate::raft::RoleName;
+use crate::raft::{Fork, RoleName};
 use crate::replica::agreed_time::SPREAD_MAX_MS;
 use crate::replica::controller::upgrade::UpgradeBlockers;
 use crate::replica::position::Position;
@@ -67,6 +67,7 @@ pub(in crate::admin) struct Observed<'a> {
     pub(in crate::admin) metrics: &'a Metrics,
     pub(in crate::admin) member: Option<ObservedMember<'a>>,
     pub(in crate::admin) position: Arc<Position>,
+    pub(in crate::admin) fork: Option<Fork>,
     pub(in crate::admin) leader_age: Duration,
     pub(in crate::admin) forward_failure: Option<String>,
     pub(in crate::admin) trends: Trends,
@@ -149,6 +150,12 @@ pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn divergence(node: &Observed<'_>) -> Diagnosis {
+    if node.fork.is_some() {
+        let text = "Its log contradicts the leader's, as after a restore of volumes from different moments. It may \
+                    hold writes that no other node has, and a restart may delete them. Stop it, save its data \
+                    directory, and then replace the node.";
+        return Some((Critical, text.to_owned()));
+    }
     let text = "The nodes hold different data, and no majority agrees. See state_hash_alarm in /status.";
     node.position.state_hash_alarm.is_some().then(|| (Critical, text.to_owned()))
 }
@@ -189,8 +196,9 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
-    // A node with a full disk learns of no commits even under a good leader.
-    let awaits_commit = node.position.commit == node.trends.commit && node.position.no_room.is_none();
+    // A node with a full disk or a fork learns of no commits even under a good leader.
+    let awaits_commit =
+        node.position.commit == node.trends.commit && node.position.no_room.is_none() && node.fork.is_none();
     if awaits_commit && node.trends.fruitless_terms >= FRUITLESS_TERMS {
         let text = "Elections keep repeating, and no leader lasts long enough to commit. Check the links and disks \
                     with `apexkv doctor`; if they are slow, raise --election-timeout on all nodes.";

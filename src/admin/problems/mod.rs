@@ -31,6 +31,7 @@ const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
 const CORRUPTION: &str = "corruption";
 const DISK: &str = "disk";
+const DIVERGENCE: &str = "divergence";
 const DISK_STALL: &str = "disk_stall";
 const LEADER: &str = "leader";
 const FORWARDING: &str = "forwarding";
@@ -43,7 +44,7 @@ const CHECKS: [(&str, ProblemCheck); 22] = [
     (CORRUPTION, checks::corruption),
     (STARTUP, checks::startup),
     (DISK, checks::disk),
-    ("divergence", checks::divergence),
+    (DIVERGENCE, checks::divergence),
     (DISK_STALL, checks::disk_stall),
     ("certificate", checks::certificate),
     (MAJORITY, checks::majority),
@@ -70,7 +71,7 @@ fn causes_of(impairment: Impairment) -> &'static [&'static str] {
     match impairment {
         Impairment::Disconnected | Impairment::Silent | Impairment::Unlinked { .. } => &[LINK],
         Impairment::FullDisk => &[DISK],
-        Impairment::Unready => &[CORRUPTION, DISK_STALL, MAJORITY, LEADER, FORWARDING, BEHIND],
+        Impairment::Unready => &[CORRUPTION, DIVERGENCE, DISK_STALL, MAJORITY, LEADER, FORWARDING, BEHIND],
         Impairment::Stalled | Impairment::Behind { .. } => &[CORRUPTION, DISK_STALL, BEHIND],
         Impairment::OtherTerm { .. } | Impairment::NoTarget => &[MAJORITY, LEADER, BEHIND],
     }

@@ -132,6 +132,7 @@ fn a_forwarding_link_that_is_down_for_an_instant_is_no_problem() {
         metrics: &status.metrics,
         member: None,
         position: Arc::default(),
+        fork: None,
         leader_age: Duration::MAX,
         forward_failure: Some("connection reset".to_owned()),
         trends: Default::default(),

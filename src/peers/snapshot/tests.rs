@@ -9,7 +9,7 @@ use crate::peers::wire::frame;
 use crate::peers::wire::handshake::LinkClass;
 use crate::peers::wire::snapshot::{self, Begin, SnapshotFrame, behind};
 use crate::peers::*;
-use crate::raft::EntryId;
+use crate::raft::{EntryId, Fork};
 use crate::replica;
 use crate::storage::compaction::snapshot::{ReceivedSnapshot, SnapshotPosition};
 use crate::storage::files::membership::MembershipEntry;
@@ -101,6 +101,14 @@ fn chunk(from: SnapshotPosition, first: u64, keys: &[&str]) -> SnapshotFrame {
         record::seal(&mut records[start..], EntryId { term: 1, index });
     }
     SnapshotFrame::Chunk { from, count: keys.len() as u32, records }
+}
+
+#[test]
+fn a_forked_node_refuses_a_transfer() {
+    let mut pair = TransferPair::new();
+    pair.node.position.publish_fork(Some(Fork { committed: EntryId { term: 2, index: 5 }, from_leader: LAST }));
+    let (_, answer) = pair.begin(BEGIN);
+    assert!(matches!(&answer, SnapshotFrame::Failed(reason) if reason.contains("contradicts")), "{answer:?}");
 }
 
 #[test]

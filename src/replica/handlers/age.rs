@@ -24,6 +24,10 @@ impl<C: Clone> Replica<C> {
         if self.is_without_state() || self.node.floor().term > 0 {
             return NO_STATE;
         }
+        // The state of a forked node is no earlier state of the cluster.
+        if self.node.fork().is_some() {
+            return NO_STATE;
+        }
         if self.serving() > 0 {
             // This value is used once the node can no longer tell that it leads: another leader may have committed
             // entries since.

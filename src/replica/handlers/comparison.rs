@@ -34,6 +34,10 @@ impl<C: Clone> Replica<C> {
     /// Reports new checkpoints to the leader, and periodically resends the latest.
     fn report_checkpoints(&mut self, newest: Option<Checkpoint>) {
         let Some(leader) = self.node.leader() else { return };
+        // The leader would tell a forked node to exit, and the restart would forget the fork.
+        if !self.node.matches_leader() {
+            return;
+        }
         let is_resend_due = self.now >= self.comparison.resend_at;
         let newest_index = newest.map_or(0, |newest| newest.index);
         if newest_index != self.comparison.newest || is_resend_due {

@@ -29,7 +29,7 @@ impl<C: Clone> Replica<C> {
         if term == self.node.term() && !is_campaigning {
             self.contact.hear(&self.node, from, self.age.now);
         }
-        if self.node.leader() == Some(from) {
+        if self.node.leader() == Some(from) && commit.is_some_and(|commit| self.node.may_rely_on(commit)) {
             self.to_apply = self.to_apply.or(commit);
         }
         let Some(plan) = plan else { return };

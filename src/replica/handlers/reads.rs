@@ -102,7 +102,7 @@ impl<C: Clone> Replica<C> {
         let pin = may_pin.then_some(|| timed(self.log.state_at(&self.applier)));
         self.waiting.release_reads(confirmed_round, self.applier.applied(), pin, &mut self.actions.replies);
         let Some(pin) = pin else { return };
-        let has_state = !self.without_state && !self.snapshots.is_installing();
+        let has_state = !self.without_state && !self.snapshots.is_installing() && self.node.fork().is_none();
         for PinRequest { after, answer } in self.pins.drain(..).filter(|_| has_state) {
             let pinned = match after {
                 Some(after) => self.log.changes_after(&self.applier, after, CHANGES_BYTES).map(timed),

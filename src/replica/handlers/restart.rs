@@ -32,7 +32,8 @@ impl<C: Clone> Replica<C> {
 
     /// Handles the other nodes' data status: a leader transfers leadership, and any other node restarts, if that helps.
     pub(crate) fn on_data_status(&mut self, statuses: &[(NodeId, DataStatus)]) {
-        if self.restart.since.is_none() {
+        // A repair would replace the entries that only a forked node has.
+        if self.restart.since.is_none() || self.node.fork().is_some() {
             return;
         }
         // Learners have data too, but count for no quorum.
@@ -71,12 +72,13 @@ impl<C: Clone> Replica<C> {
             self.note_peer_repair();
         }
         let floor = self.node.floor();
+        let filled = floor.term == 0 && self.node.fork().is_none();
         let status = DataStatus {
             running: true,
             // Corruption found at run time is repaired at this node's next startup, maybe from the peer that is asking
             // now.
-            whole: floor.term == 0 && self.maintenance.corruption.is_none(),
-            filled: floor.term == 0,
+            whole: filled && self.maintenance.corruption.is_none(),
+            filled,
             has_state: !self.is_without_state(),
             last: self.node.last().max(floor),
         };
@@ -92,8 +94,9 @@ impl<C: Clone> Replica<C> {
             return RepairEntries::Missing { through: last.min(self.log.first() - 1), why: MissingReason::Compacted };
         }
         let by_term = wanted.terms.iter().map(|term| self.node.outline().last_of(*term)).max().unwrap_or(0);
-        // Committed entries are the same in all logs.
-        let proved = by_term.max(wanted.commit.min(self.node.commit())).min(last).min(self.node.last().index);
+        // Committed entries are the same in all logs, except in a forked one.
+        let commit = if self.node.fork().is_some() { 0 } else { self.node.commit() };
+        let proved = by_term.max(wanted.commit.min(commit)).min(last).min(self.node.last().index);
         if first > proved {
             // The wanted entries may be among those that this node lost to corruption.
             let why = if self.node.floor().term > 0 { MissingReason::Damaged } else { MissingReason::Other };

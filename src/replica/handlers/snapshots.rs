@@ -80,13 +80,16 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit
-    /// index, and the log lacks its last entry, so that appends could not continue the log.
+    /// index, and the log lacks its last entry, so that appends could not continue the log. A forked node needs none,
+    /// because its files may hold the only copy of acknowledged writes.
     fn needs_snapshot(&self, last: EntryId, term: u64) -> bool {
         let held = self.node.outline().contains(last) || last.index <= self.node.commit();
         // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the
         // next startup.
         let may_install = !self.node.is_leader() && !self.is_without_state();
-        self.node.term() == term && may_install && !held
+        // The files may overtake the leader's offer.
+        let is_forked = self.node.fork().is_some() || self.node.contradicts(last);
+        self.node.term() == term && may_install && !held && !is_forked
     }
 
     /// Replaces all files as soon as no other work is running.

@@ -239,7 +239,9 @@ impl<C: Clone> Replica<C> {
             self.clock.real.hear(term);
         }
         if term == self.node.term() {
-            self.age.record_echo(commit, stamp);
+            if self.node.may_rely_on(commit) {
+                self.age.record_echo(commit, stamp);
+            }
             self.actions.notes.push((from, ReplicaMessage::Heard { stamp: self.age.now }));
         }
     }

@@ -31,7 +31,7 @@ pub(in crate::replica) struct LeaderFixture {
 }
 
 impl LeaderFixture {
-    fn new() -> LeaderFixture {
+    pub(in crate::replica) fn new() -> LeaderFixture {
         LeaderFixture::with(Settings::default())
     }
 
