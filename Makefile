@@ -74,6 +74,7 @@ help-all:
 	@echo '                     with CHANGES=1 machines also come, go and are replaced'
 	@echo '                     with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
 	@echo '                     with LARGE=1 entries are applied in tiny parts, with SCARCE=1 disks and the index are small'
+	@echo '                     with IMAGES=1 all disks return to images from different moments'
 	@echo '  model              visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo '  fuzz               fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), with AddressSanitizer; TARGET=all takes one after another'
 	@echo '  bugbank            inject known bugs and show which test catches each'
@@ -197,7 +198,7 @@ bless: cargo
 
 sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
-	simulation::runs::swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,$(if $(SCARCE),no_shortage,no_seed))))) -- --nocapture
+	simulation::runs::$(if $(IMAGES),images,swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,$(if $(SCARCE),no_shortage,no_seed)))))) -- --nocapture
 
 cluster: build
 	@$(BIN)/apexkv-chaos cluster $(ARGS)

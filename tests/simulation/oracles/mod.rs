@@ -13,8 +13,10 @@
 //! | `read_leases` | no read lease outlasts the election of another leader |
 //! | `read_only` | only expiry changes a read-only cluster |
 //! | `watches`, `leases`, `sessions`, `queues`, `listings`, `pipelines` | the guarantees of each |
+//! | `forks` | what still holds after all disks have returned to old images |
 //! | `history` | the clients' history, for the linearizability checker |
 
+pub(crate) mod forks;
 pub(crate) mod ghost;
 pub(crate) mod history;
 pub(crate) mod leases;
@@ -86,6 +88,8 @@ pub(crate) struct Oracle {
     pub(crate) committed_at: Vec<Time>,
     /// The state hash after each committed entry at which a node was observed.
     hashes: BTreeMap<u64, StateHash>,
+    /// Set once all disks have returned to old images.
+    pub(crate) branches: Option<forks::Branches>,
     pub(crate) model: Model,
     pub(crate) operations: Vec<ClientOperation>,
     pub(crate) levels: Levels,
@@ -296,6 +300,9 @@ impl Oracle {
 
     /// Records that a snapshot up to `last` is about to replace a node's log.
     pub(crate) fn installs(&mut self, node: usize, last: EntryId) {
+        if self.branches.is_some() {
+            return;
+        }
         self.compacted(node, last);
         self.nodes[node].installing = Some(last.index);
     }
@@ -340,6 +347,9 @@ impl Oracle {
 
     /// Checks election safety and leader completeness for a new leader. Called once for each node and term.
     pub(crate) fn leads(&mut self, node: usize, core: &Node) {
+        if let Some(branches) = &mut self.branches {
+            return branches.begin_term(core);
+        }
         let term = core.term();
         self.nodes[node].leads = Some(term);
         let other = *self.leaders.entry(term).or_insert(node);

@@ -8,12 +8,14 @@
 //! | `clones` | seeds in which machines are cloned and members move |
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
+//! | `images` | seeds in which all disks return to images from different moments |
 //! | `counts`, `report` | statistics, and how they are printed |
 
 mod busy;
 mod clones;
 pub(crate) mod counts;
 mod failovers;
+mod images;
 pub(crate) mod report;
 pub(crate) mod schedules;
 mod slow_links;

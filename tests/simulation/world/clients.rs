@@ -518,6 +518,10 @@ impl World {
     /// Performs a read on the current state of a running node.
     pub(crate) fn look_up(&mut self, node: usize, read: usize) {
         let store = &self.members[node].running().store;
+        if let Some(branches) = &self.oracle.branches {
+            assert!(branches.is_current(store, read), "a read at {node} misses a write from after the restore");
+            return;
+        }
         self.check_lookup(node, read, store.applied(), store.lookup(&key_bytes(self.oracle.operations[read].key)));
     }
 

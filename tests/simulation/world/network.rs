@@ -342,7 +342,8 @@ impl World {
     /// Hands a member's message to its transport.
     pub(crate) fn send(&mut self, from: usize, outgoing: Outgoing) {
         self.counts.messages += 1;
-        if self.members[from].rolled_back.is_none() {
+        self.check_restored_message(from, &outgoing.envelope);
+        if self.is_observed(from) {
             self.oracle.sent(from, &outgoing.envelope);
         }
         self.count_vote(from, &outgoing.envelope.message);

@@ -53,7 +53,7 @@ impl World {
         self.counts.starts += 1;
         self.oracle.levels.supported.extend(process.has_new_release.then_some(node));
         let rolled_back = self.is_rolled_back(node, &found);
-        if !rolled_back {
+        if !rolled_back && self.is_observed(node) {
             let guessed = self.oracle.never_reached(node, found.floor);
             let quarantined = self.oracle.started(node, &found);
             self.note_repair(node, &found, quarantined, guessed);
@@ -177,6 +177,7 @@ impl World {
         let hinted = 1 + self.random.below(5);
         let merged = 1 + self.random.below(25);
         let received = 1 + self.random.below(8);
+        let is_observed = self.is_observed(node);
         let member = &mut self.members[node];
         let Some(process) = member.process.as_mut().filter(|_| partly) else { return };
         let disk = &member.disk;
@@ -190,7 +191,7 @@ impl World {
             let has_marker = matches!(&job, Job::Batch(batch) if batch.has_marker());
             self.counts.marked_batches_interrupted += u64::from(has_marker);
             cut_power_at(if has_marker { operations + prepared % 3 } else { operations });
-            let oracle = member.rolled_back.is_none().then_some(&mut self.oracle);
+            let oracle = is_observed.then_some(&mut self.oracle);
             let _ = run_observed(node, &mut process.writer, job, oracle);
         }
         if !disk.is_off()
@@ -387,7 +388,7 @@ impl World {
 
     /// Runs the log writer's current job on the disk.
     fn run_job(&mut self, node: usize) {
-        let oracle = self.members[node].rolled_back.is_none().then_some(&mut self.oracle);
+        let oracle = self.is_observed(node).then_some(&mut self.oracle);
         let process = self.members[node].running_mut();
         match process.running.take() {
             Some(WriterJob::Before(job)) => match run_observed(node, &mut process.writer, job, oracle) {

@@ -46,6 +46,7 @@ impl World {
         if self.is_partial(node) {
             self.check_partial(node);
         }
+        self.check_restored_state(node);
         self.check_lasting_history(node);
         self.archive(node);
         self.publish_to_watches(node);
@@ -239,7 +240,7 @@ impl Host<'_> {
         let core = replica.node();
         self.world.note_shortened_history(replica);
         self.world.check_read_leases();
-        if self.world.members[node].rolled_back.is_none() {
+        if self.world.is_observed(node) {
             self.show_records(replica);
             self.show_state(replica);
         }

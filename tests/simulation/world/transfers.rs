@@ -247,7 +247,7 @@ impl World {
         let pause = self.latency(to, from);
         let Some(process) = &mut self.members[to].process else { return };
         let position = process.position.latest();
-        if position.term > term {
+        if position.term > term || process.position.fork().is_some() {
             return self.step_later(number, pause, TransferStep::Failed);
         }
         if last.index <= position.commit {
