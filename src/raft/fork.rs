@@ -77,6 +77,14 @@ impl Node {
         }
     }
 
+    /// Ends a fork if the leader holds a later `entry` of the last committed entry's term. That leader has this node's
+    /// entries, even if it has compacted them.
+    pub(super) fn note_continuation(&mut self, entry: EntryId) {
+        if self.fork.is_some() && entry.index >= self.commit && entry.term == self.last_committed().term {
+            self.fork = None;
+        }
+    }
+
     /// Records that this log equals the leader's up to `index`.
     pub(super) fn verify_up_to(&mut self, index: u64) {
         self.verified = self.verified.max(index);

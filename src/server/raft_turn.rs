@@ -248,7 +248,7 @@ impl<C: Clone> ReplicaDriver<C> {
         match fork {
             Some(fork) => log::error!(
                 target: "log_forked",
-                "{fork}; stop this node, save its data directory, and then replace the node"
+                "{fork}; if the cluster accepts writes, stop this node, save its data directory, and then replace the node"
             ),
             None => log::info!(target: "log_forked", "the fork has ended: the new leader has this node's entries"),
         }

@@ -43,7 +43,7 @@ const OFF: &str = "the data browser is off on this node. To turn it on, restart 
                    `APEXKV_BROWSE=true`, or with `browse = true` in its settings file";
 const FOR_THE_PAGE: &str =
     "this route is for the status page only; open / in a browser, or read keys with apexkv-client";
-const NO_STATE: &str = "this node is still loading or fetching its data; wait, or open another node";
+const NO_STATE: &str = "this node is still loading or fetching its data, or is forked; open another node";
 const STALE: &str = "this node is out of touch with the leader or far behind it, so it cannot tell who may read what. \
                      Open another node, or restore the majority. Only root can browse a node in this state";
 const CHANGED: &str = "this user has just been changed; try again";

@@ -106,6 +106,8 @@ pub(super) fn corruption(node: &Observed<'_>) -> Diagnosis {
         &format!("Its data was corrupt and is being fetched again from the other nodes: {progress}.")
     } else if position.damage.is_none() {
         return None;
+    } else if node.fork.is_some() {
+        "It found corrupt data, which it cannot repair while its log contradicts the leader's. Do not restart it."
     } else if node.member.is_none() {
         "Its data is corrupt and is being repaired from the other nodes; at least one of them must be running."
     } else if position.is_sole_voter() {
@@ -152,8 +154,8 @@ pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
 pub(super) fn divergence(node: &Observed<'_>) -> Diagnosis {
     if node.fork.is_some() {
         let text = "Its log contradicts the leader's, as after a restore of volumes from different moments. It may \
-                    hold writes that no other node has, and a restart may delete them. Stop it, save its data \
-                    directory, and then replace the node.";
+                    hold writes that no other node has, and a restart may delete them. If the cluster accepts writes, \
+                    stop the node, save its data directory, and then replace the node.";
         return Some((Critical, text.to_owned()));
     }
     let text = "The nodes hold different data, and no majority agrees. See state_hash_alarm in /status.";

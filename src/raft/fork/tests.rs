@@ -137,3 +137,13 @@ fn a_forked_majority_outlasts_two_nodes_that_hand_leadership_to_each_other() {
         assert!(nodes.iter().all(|node| node.fork().is_none()), "seed {seed}");
     }
 }
+
+#[test]
+fn a_later_entry_of_the_committed_term_ends_a_fork() {
+    let leader = log_of(&[1, 2, 2, 2]);
+    for message in messages_up_to(&leader, 4) {
+        let mut node = forked();
+        replies(&mut node, 4, message.clone());
+        assert_eq!(node.fork(), None, "{message:?}");
+    }
+}

@@ -56,8 +56,10 @@ impl AfterCatchUp {
                     CatchUpStage::Applying { revision: headers.revision(), deadline }
                 }
                 CatchUpStage::Applying { revision, deadline } => {
-                    let (attached, _) = services.member().ok_or(Status::NO_LEADER)?;
-                    if attached.values.store.applied() >= *revision {
+                    let (attached, headers) = services.member().ok_or(Status::NO_LEADER)?;
+                    // Until this node has compared its log with a leader's, it may be forked without knowing.
+                    let has_compared = headers.position.latest().to_apply.is_some();
+                    if has_compared && attached.values.store.applied() >= *revision {
                         CatchUpStage::Started(self.start()?)
                     } else if now < *deadline {
                         return Ok(Step::Pending(Some(now + POLL_INTERVAL)));
