@@ -14,12 +14,10 @@
 //! `epoch` follows the agreed time, so setting the clocks expires nothing. A clock record with both numbers precedes
 //! each deadline that was computed from them.
 
-use crate::replica::agreed_time::SPREAD_MAX_MS;
+use crate::replica::agreed_time::MARGIN_MS;
 
 /// The most that one tick adds to the leader time, in milliseconds.
 pub(super) const TICK_MAX: u64 = 1_000;
-/// A wrong clock can move the agreed time once when the epoch is written, and once when the outage is measured.
-const MARGIN_MS: u64 = 2 * SPREAD_MAX_MS;
 /// A new leader waits this long for an agreed time.
 const AGREEMENT_WAIT_MS: u64 = 2_000;
 /// Smaller differences between two Unix times are ignored, so that a client reads back the expiry date that it has set.
@@ -40,7 +38,11 @@ pub(crate) struct ClockOffsets {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UncountedOutage {
     NoAgreedTime,
-    TooLong { ms: u64 },
+    /// There was no agreed time when the last clock record was written.
+    NoEpoch,
+    TooLong {
+        ms: u64,
+    },
 }
 
 /// The state of a new leader whose no-op is applied.
@@ -50,6 +52,8 @@ pub(super) struct Succession {
     pub(super) stored: ClockOffsets,
     pub(super) has_heard_predecessor: bool,
     pub(super) has_real_deadlines: bool,
+    /// The clock record comes from a backup. The restore has aged the TTLs, and left the epoch out.
+    pub(super) is_restored: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -121,18 +125,21 @@ impl RealClock {
 
     /// Sets the offsets of a new term, or begins to wait for an agreed time.
     pub(super) fn succeed(&mut self, succession: Succession) {
-        let Succession { leader_time, stored, has_heard_predecessor, has_real_deadlines } = succession;
+        let Succession { leader_time, stored, has_heard_predecessor, has_real_deadlines, is_restored } = succession;
         let knows_silence = has_heard_predecessor && !self.has_just_heard;
         // Ticks are rounded to milliseconds.
         let mut outage = if knows_silence { self.silence.saturating_sub(1) } else { 0 };
         let vouches = knows_silence && self.listened >= LISTENED_MIN_MS;
-        if !vouches && has_real_deadlines && stored.epoch > 0 && self.outage_max > 0 {
+        let must_measure = !vouches && has_real_deadlines && self.outage_max > 0;
+        if must_measure && stored.epoch > 0 {
             let last_unix_ms = leader_time + stored.skipped + stored.epoch;
             match self.agreed {
                 Some(agreed) => outage = outage.max(agreed.saturating_sub(last_unix_ms + MARGIN_MS)),
                 None if *self.waited.get_or_insert(0) < AGREEMENT_WAIT_MS => return,
                 None => self.uncounted = Some(UncountedOutage::NoAgreedTime),
             }
+        } else if must_measure && !is_restored {
+            self.uncounted = Some(UncountedOutage::NoEpoch);
         }
         self.waited = None;
         self.listened = 0;

@@ -3,6 +3,7 @@
 use crate::raft::NodeId;
 use crate::replica::Replica;
 use crate::replica::actions::Actions;
+use crate::replica::agreed_time::ClusterTime;
 use crate::replica::event::Event;
 use crate::replica::position::Position;
 use crate::replica::read_lease::shared::ReadLeaseMessage;
@@ -34,8 +35,9 @@ pub(crate) trait RaftHost<C> {
         machine_ms
     }
 
-    /// The Unix time on which a majority of these voters agrees, minus the machine's clock, in milliseconds.
-    fn agreed_offset(&self, voters: &[NodeId]) -> Option<i64>;
+    /// Compares the wall clocks of these voters. `recorded` is the Unix time of the last clock record minus the
+    /// machine's clock, in milliseconds.
+    fn compare_clocks(&mut self, voters: &[NodeId], recorded: Option<i64>) -> ClusterTime;
 
     /// The round trips that were measured since the last call.
     fn take_round_trips(&mut self) -> BTreeMap<NodeId, Duration>;

@@ -107,6 +107,7 @@ impl<C: Clone> ReplicaDriver<C> {
         self.read_inputs(host);
         let clients = self.handle_events(host);
         self.tick(host);
+        self.timekeeper.set_agreed_time(&mut self.replica, self.last_tick, host, &self.published.time);
         // The log writer gets its jobs before any entry is applied.
         let actions = self.replica.flush_with(|jobs| host.start_jobs(jobs.drain(..)));
         self.publish(host);
@@ -188,7 +189,6 @@ impl<C: Clone> ReplicaDriver<C> {
         }
         self.replica.note_drained(|peer| host.has_drained(peer));
         self.replica.tick_after_wait(elapsed_ms, self.planned_wait_ms);
-        self.timekeeper.set_agreed_time(&mut self.replica, self.last_tick, host, &self.published.time);
         self.timeout_reporter.report(&self.replica, &self.published.time);
         self.publish_space_figures();
         host.observe(TurnStep::Ticked, &self.replica);

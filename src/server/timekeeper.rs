@@ -1,4 +1,4 @@
-//! Gives the replica the agreed time, and publishes the replica's clocks to the other threads.
+//! Gives the replica the agreed time, and publishes the cluster time and the replica's clocks to the other threads.
 
 use crate::replica::Replica;
 use crate::replica::time::ClockSample;
@@ -16,19 +16,20 @@ pub(super) struct Timekeeper {
 }
 
 impl Timekeeper {
-    /// Must follow each tick. `last_tick` is on the machine's clock.
+    /// Must precede each flush, so that no leader serves by an old comparison. `last_tick` is on the machine's clock.
     pub(super) fn set_agreed_time<C: Clone>(
         &mut self,
         replica: &mut Replica<C>,
         last_tick: Duration,
-        host: &impl RaftHost<C>,
+        host: &mut impl RaftHost<C>,
         time: &PublishedTime,
     ) {
         let now = last_tick.as_millis() as u64;
         let is_new_leader = replica.is_leader() && replica.leader_time().is_none();
         if now >= self.compare_at || is_new_leader {
             self.compare_at = now + INTERVAL_MS;
-            time.publish_agreed_offset(host.agreed_offset(&replica.node().config().voters));
+            let recorded = replica.recorded_unix_ms().map(|unix_ms| unix_ms as i64 - now as i64);
+            time.publish_cluster_time(host.compare_clocks(&replica.node().config().voters, recorded));
         }
         replica.clock.real.agreed = time.agreed_offset().map(|offset| now.saturating_add_signed(offset));
     }

@@ -179,6 +179,7 @@ impl Vitals {
             index_capacity: self.surroundings.latest().own_index_capacity,
             critical: Some(problems.critical().map(str::to_owned).collect()),
             unix_ms: None,
+            carried_ms: None,
             links: self.links(),
         };
     }

@@ -390,6 +390,7 @@ pub(super) fn paused_ttls(node: &Observed<'_>) -> Diagnosis {
     let (outage, ended) = last_outage?;
     let reason = match outage {
         UncountedOutage::NoAgreedTime => "no majority of the clocks agreed".to_owned(),
+        UncountedOutage::NoEpoch => "no majority of the clocks agreed when the outage began".to_owned(),
         UncountedOutage::TooLong { ms } => {
             format!("{} exceed --ttl-outage-max", HumanDuration(Duration::from_millis(ms)))
         }

@@ -5,7 +5,7 @@ use crate::commands::numbers::integer;
 use crate::commands::streams::id::{NewId, StreamId};
 use crate::commands::streams::layout::{Counters, ENTRIES, encode_fields, id_key};
 use crate::commands::streams::references::{ReferencePolicy, Remover};
-use crate::commands::streams::stream::{Stream, UNLIMITED, entries_reply, now_ms};
+use crate::commands::streams::stream::{Stream, UNLIMITED, entries_reply};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -171,7 +171,7 @@ pub(super) fn xadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
         return Ok(Reply::Nil);
     }
     let Counters { last_id, entries_added, length, .. } = stream.counters;
-    let id = id.after(last_id, now_ms())?;
+    let id = id.after(last_id, txn.shared.time.unix_ms())?;
     stream.collection.put(txn, &id_key(ENTRIES, id), encode_fields(fields))?;
     stream.collection.notify(txn, "xadd");
     stream.counters =

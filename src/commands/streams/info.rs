@@ -5,7 +5,7 @@ use crate::commands::streams::entries::TRIM_STEP;
 use crate::commands::streams::group::{Group, invalid_options, no_such_group};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Consumer, Counters, GROUPS, Label};
-use crate::commands::streams::stream::{Entry, Extent, Stream, UNLIMITED, entries_reply, now_ms};
+use crate::commands::streams::stream::{Entry, Extent, Stream, UNLIMITED, entries_reply};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Subcommands;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -57,7 +57,7 @@ pub(super) fn xinfo<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 }
 
 fn consumers(txn: &mut Txn<'_>, group: &Group<'_>) -> CommandResult<'static> {
-    let now = now_ms();
+    let now = txn.shared.time.unix_ms();
     list(group.consumers(txn)?, |consumer| {
         let polled_at = group.last_poll(txn, &consumer);
         let Consumer { name, seen_at, was_active } = consumer;

@@ -4,7 +4,7 @@ use crate::commands::numbers::integer;
 use crate::commands::streams::group::{Group, invalid_options, no_such_group};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Consumer, Label, Position};
-use crate::commands::streams::stream::{Stream, now_ms};
+use crate::commands::streams::stream::Stream;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Subcommands;
 use crate::keyspace::txn::{CommandResult, Txn};
@@ -86,7 +86,8 @@ pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
             if group.has_consumer(txn, &Label::new(&args[4]))? {
                 return Ok(Reply::Int(0));
             }
-            group.put_consumer(txn, &Consumer { name: args[4].to_vec(), seen_at: now_ms(), was_active: false })?;
+            let seen_at = txn.shared.time.unix_ms();
+            group.put_consumer(txn, &Consumer { name: args[4].to_vec(), seen_at, was_active: false })?;
             Ok(Reply::Int(1))
         }
         "DELCONSUMER" => {

@@ -5,7 +5,7 @@ use crate::commands::numbers::{integer, parse_integer};
 use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Label, Pending, Position};
-use crate::commands::streams::stream::{Entry, Stream, now_ms};
+use crate::commands::streams::stream::{Entry, Stream};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
@@ -59,7 +59,7 @@ pub(super) fn xpending<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     let ids = StreamId::parse_interval(start, end)?;
     let stream = Stream::open(txn, &args[1])?;
     let group = required_group(txn, &stream, args)?;
-    let now = now_ms();
+    let now = txn.shared.time.unix_ms();
     let mut replies = Vec::new();
     for pending in
         group.list_pending(txn, consumer.as_ref(), ids, count, |pending| idle_ms(pending, now) >= min_idle)?
@@ -136,7 +136,7 @@ impl Claim {
 pub(super) fn xclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let stream = Stream::open(txn, &args[1])?;
     let mut group = required_group(txn, &stream, args)?;
-    let now = now_ms();
+    let now = txn.shared.time.unix_ms();
     let min_idle = parse_integer(&args[4]).ok_or("Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<StreamId> = args.from(5).map_while(|id| StreamId::parse(id).ok()).collect();
     let mut claim = Claim::new(&args[3], now);
@@ -186,7 +186,7 @@ pub(super) fn xclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 pub(super) fn xautoclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let min_idle = parse_integer(&args[4]).ok_or("Invalid min-idle-time argument for XAUTOCLAIM")?;
     let start = StreamId::parse_start(&args[5])?;
-    let now = now_ms();
+    let now = txn.shared.time.unix_ms();
     let mut claim = Claim::new(&args[3], now);
     let mut count = AUTOCLAIM_DEFAULT_COUNT;
     let mut rest = OptionReader::new(args, 6);

@@ -6,7 +6,7 @@ use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{ENTRIES, Label, Pending};
 use crate::commands::streams::pending::idle_ms;
-use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, now_ms};
+use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::runtime::memory;
@@ -200,7 +200,7 @@ pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
         streams.push((at, stream, history_start));
     }
     let name = &args[group_at + 1];
-    let reader = Reader { name, label: Label::new(name), needs_ack, now: now_ms() };
+    let reader = Reader { name, label: Label::new(name), needs_ack, now: txn.shared.time.unix_ms() };
     let mut results = Vec::new();
     let mut room = DeliveryRoom::new(txn, count, &args[group_at], name)?;
     for (at, stream, history_start) in &streams {

@@ -8,16 +8,9 @@ use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::ops::{Range, RangeInclusive};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A count that sets no limit.
 pub(super) const UNLIMITED: u64 = u64::MAX;
-
-/// Returns the wall clock in Unix milliseconds. Clients compare ids and delivery times with their own clocks, so leader
-/// time would not do.
-pub(super) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
-}
 
 pub(super) struct Stream<'a> {
     pub(super) key: &'a [u8],

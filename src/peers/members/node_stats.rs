@@ -2,7 +2,7 @@
 
 use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
 use crate::raft::NodeId;
-use crate::replica::agreed_time::{ClockReading, ROUND_TRIP_MAX_MS, SPREAD_MAX_MS};
+use crate::replica::agreed_time::{CarriedTime, ClockReading, ROUND_TRIP_MAX_MS, SPREAD_MAX_MS};
 use crate::runtime::clocks::{machine_clock, machine_time, unix_ms};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -40,6 +40,7 @@ pub(crate) struct PeerStats {
     own: Mutex<Option<ReceivedStats>>,
     /// The wall clock of each peer, and the [`machine_time`] of the reading.
     clocks: Mutex<BTreeMap<NodeId, (ClockReading, u64)>>,
+    pub(crate) carried: Mutex<CarriedTime>,
     received: Mutex<BTreeMap<NodeId, ReceivedStats>>,
     /// The measurements that the Raft thread has not taken yet.
     new_round_trips: Mutex<BTreeMap<NodeId, Duration>>,
@@ -51,6 +52,7 @@ impl Default for PeerStats {
             started: machine_clock(),
             own: Mutex::default(),
             clocks: Mutex::default(),
+            carried: Mutex::default(),
             received: Mutex::default(),
             new_round_trips: Mutex::default(),
         }
@@ -73,6 +75,10 @@ impl PeerStats {
         }
         if let Some((unix_ms, round_trip)) = extras.unix_ms.zip(round_trip) {
             self.record_clock(peer, unix_ms, self.started + Duration::from_micros(now), round_trip);
+        }
+        if let Some(carried_ms) = extras.carried_ms {
+            // The arrival is rounded up, or two nodes would keep advancing each other's time.
+            self.carried.lock().inherit(carried_ms as i64 - (machine_time() as i64 + 1));
         }
         let received =
             ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip, extras: Arc::new(extras) };
@@ -125,7 +131,9 @@ impl PeerStats {
         let stats = NodeStats::clone(&own.stats);
         let extras = StatsExtras::clone(&own.extras);
         let echo = self.of(peer).map(|received| (received.stats.sent, received.at.elapsed().as_micros() as u64));
-        Some((NodeStats { sent: self.now(), echo, ..stats }, StatsExtras { unix_ms: Some(unix_ms()), ..extras }))
+        let carried_ms = self.carried.lock().offset().map(|offset| machine_time().saturating_add_signed(offset));
+        let stats = NodeStats { sent: self.now(), echo, ..stats };
+        Some((stats, StatsExtras { unix_ms: Some(unix_ms()), carried_ms, ..extras }))
     }
 
     fn now(&self) -> u64 {

@@ -26,6 +26,7 @@
 //! | 8 | empty; present while the sender must be drained before its removal; absent up to 0.3.0 |
 //! | 9 | when this was sent, in milliseconds of Unix time by the sender's clock, in 8 bytes; absent up to 0.3.0 |
 //! | 10 | the numbers of the members with which the sender is linked both ways, in 4 bytes each; absent up to 0.4.0 |
+//! | 11 | like tag 9, by the last agreed time that the sender carries; absent if it carries none, and up to 0.4.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -50,6 +51,7 @@ const DEPARTING: u16 = 7;
 const NEEDS_DRAIN: u16 = 8;
 const UNIX_MS: u16 = 9;
 const LINKS: u16 = 10;
+const CARRIED_MS: u16 = 11;
 /// No clock shows a later time, and sums of such times cannot overflow.
 const UNIX_MS_MAX: u64 = 1 << 48;
 
@@ -70,6 +72,8 @@ pub(crate) struct StatsExtras {
     pub(crate) needs_drain: bool,
     /// The node's wall clock when it sent the stats.
     pub(crate) unix_ms: Option<u64>,
+    /// The node's [carried time](crate::replica::agreed_time::CarriedTime) when it sent the stats.
+    pub(crate) carried_ms: Option<u64>,
     /// The members with which the node is linked both ways; `None` if its release does not report links.
     pub(crate) links: Option<Vec<NodeId>>,
 }
@@ -207,6 +211,7 @@ impl NodeStats {
                 DEPARTING => extras.departing = decode_members(item.rest()),
                 NEEDS_DRAIN => extras.needs_drain = true,
                 UNIX_MS => extras.unix_ms = Some(item.u64()?.min(UNIX_MS_MAX)),
+                CARRIED_MS => extras.carried_ms = Some(item.u64()?.min(UNIX_MS_MAX)),
                 LINKS => extras.links = Some(decode_members(item.rest())),
                 _ => {}
             }
@@ -243,6 +248,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(links) = &extras.links {
             put_item(head, LINKS, &encode_members(links));
+        }
+        if let Some(carried_ms) = extras.carried_ms {
+            put_item(head, CARRIED_MS, &carried_ms.to_le_bytes());
         }
     };
     frame::write(out, head, |_| Ok(()))

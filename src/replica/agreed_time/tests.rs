@@ -28,3 +28,41 @@ fn one_wrong_clock_stays_within_the_margin_over_any_link() {
         }
     }
 }
+
+const HOUR: i64 = 3_600_000;
+
+/// The first clock is this node's own.
+fn of_three(clocks: &[i64], recorded: Option<i64>) -> KnownClocks {
+    let readings = clocks.iter().map(|offset| ClockReading::exact(*offset)).collect();
+    KnownClocks { readings, voters: 3, own: clocks[0], recorded }
+}
+
+#[test]
+fn the_right_clock_corrects_a_monotonic_clock_that_stood_still() {
+    for wrong in [-HOUR, HOUR] {
+        let mut carried = CarriedTime::default();
+        assert!(carried.compare(&of_three(&[wrong, 0, 0], None)).is_agreed);
+        let resumed = of_three(&[wrong + 60_000, 60_000], None);
+        assert_eq!(carried.compare(&resumed), ClusterTime { offset: 60_000, is_agreed: false });
+    }
+}
+
+#[test]
+fn an_inherited_time_loses_nothing_to_delays_and_yields_to_an_agreement() {
+    let mut carried = CarriedTime::default();
+    for offset in [-5_000, -1, -40] {
+        carried.inherit(offset);
+    }
+    assert_eq!(carried.compare(&of_three(&[HOUR], None)).offset, -1);
+    carried.compare(&of_three(&[-HOUR, -HOUR], None));
+    assert_eq!(carried.offset(), Some(-HOUR));
+}
+
+#[test]
+fn without_a_carried_time_the_earliest_clock_since_the_record_counts() {
+    let chosen = |clocks, recorded| CarriedTime::default().compare(&of_three(clocks, recorded)).offset;
+    assert_eq!(chosen(&[HOUR, 0], None), 0);
+    assert_eq!(chosen(&[-HOUR, 0], Some(-9_000)), 0);
+    assert_eq!(chosen(&[HOUR, 0], Some(500)), 0);
+    assert_eq!(chosen(&[0, -HOUR], Some(HOUR)), 0);
+}

@@ -9,7 +9,7 @@ use crate::replica::removers::{GroupLimits, Removal};
 use crate::replica::time::{ClockRecord, ClockSample, HANDOVER, LeaderClock, LeaderTimeSample, TIME_UNKNOWN};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations};
-use crate::storage::files::reserved::{CLOCK, EPOCH, LEASES, SKIPPED, lease_key};
+use crate::storage::files::reserved::{CLOCK, EPOCH, LEASES, SKIPPED, WATCH_FLOOR, lease_key};
 use crate::storage::index::leases::Orphans;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
@@ -47,6 +47,12 @@ impl<C: Clone> Replica<C> {
     /// Returns the latest leader time that this node knows, whatever its role; 0 if it knows none.
     pub(crate) fn known_time(&self) -> u64 {
         self.clock.time.known()
+    }
+
+    /// Returns the Unix time of the last applied clock record, if that record has an epoch.
+    pub(crate) fn recorded_unix_ms(&self) -> Option<u64> {
+        let [time, skipped, epoch] = [CLOCK, SKIPPED, EPOCH].map(|key| self.applier.expires_at(key));
+        (epoch > 0).then(|| time + skipped + epoch)
     }
 
     /// Updates the clock when this node wins or loses leadership. `before` is the term that it led until now, if any.
@@ -97,6 +103,8 @@ impl<C: Clone> Replica<C> {
             has_heard_predecessor: self.clock.time.known() > 0,
             has_real_deadlines: self.applier.store().next_real_deadline().is_some()
                 || self.applier.store().has_field_timers(),
+            // A restore writes the watch floor last.
+            is_restored: self.applier.version(WATCH_FLOOR) >= self.applier.version(CLOCK),
         });
         if !self.clock.real.is_waiting() {
             self.clock.time = time;

@@ -3,8 +3,13 @@ use super::*;
 const STORED: ClockOffsets = ClockOffsets { skipped: 500, epoch: 1_000_000 };
 /// The Unix time of the last clock record.
 const LAST: u64 = 1_002_500;
-const RESTARTED: Succession =
-    Succession { leader_time: 2_000, stored: STORED, has_heard_predecessor: false, has_real_deadlines: true };
+const RESTARTED: Succession = Succession {
+    leader_time: 2_000,
+    stored: STORED,
+    has_heard_predecessor: false,
+    has_real_deadlines: true,
+    is_restored: false,
+};
 const FAILED_OVER: Succession = Succession { has_heard_predecessor: true, ..RESTARTED };
 
 fn clock(agreed: Option<u64>) -> RealClock {
@@ -31,8 +36,16 @@ fn a_restart_skips_the_outage_less_the_margin() {
     assert_eq!(skipped_at(RESTARTED, clock(Some(LAST + 12_000))), 11_000);
     assert_eq!(skipped_at(RESTARTED, clock(Some(LAST + 900))), 0);
     assert_eq!(skipped_at(RESTARTED, clock(Some(LAST - 50_000))), 0);
-    let restored = Succession { stored: ClockOffsets { epoch: 0, ..STORED }, ..RESTARTED };
-    assert_eq!(skipped_at(restored, clock(Some(LAST + 12_000))), 0);
+}
+
+#[test]
+fn an_outage_without_an_epoch_is_reported_except_after_a_restore() {
+    for (is_restored, report) in [(false, Some(UncountedOutage::NoEpoch)), (true, None)] {
+        let mut clock = clock(Some(LAST + 12_000));
+        clock.succeed(Succession { stored: ClockOffsets { epoch: 0, ..STORED }, is_restored, ..RESTARTED });
+        assert!(!clock.is_waiting());
+        assert_eq!((clock.offsets.skipped, clock.uncounted), (STORED.skipped, report));
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Clocks for the request path: the times that the Raft thread publishes.
 
 use crate::replica::age::age_at;
+use crate::replica::agreed_time::ClusterTime;
 use crate::replica::real_time::{DRIFT_MAX_MS, UncountedOutage};
 use crate::replica::time::{ClockSample, LeaderTimeSample};
 use apexkv_client::protocol::TXN_LIFE_MAX;
@@ -20,6 +21,8 @@ pub struct PublishedTime {
     real_offset: AtomicI64,
     /// The agreed time minus [`machine_time`]; 0 if the voters agree on none.
     agreed_offset: AtomicI64,
+    /// The cluster time minus [`machine_time`]; 0 until the clocks have been compared.
+    cluster_offset: AtomicI64,
     /// The last outage that TTLs have not counted, and when it ended.
     pub(crate) uncounted_outage: Mutex<Option<(UncountedOutage, Instant)>>,
     fresh_at: AtomicU64,
@@ -76,7 +79,7 @@ impl PublishedTime {
         if let Some(offset) = now.unix_offset() {
             return offset as i64;
         }
-        let present = self.unix_time().as_millis() as i64 - self.moment().deadline(0) as i64;
+        let present = self.unix_ms() as i64 - self.moment().deadline(0) as i64;
         let known = self.wall_offset.load(Ordering::Relaxed);
         if present.abs_diff(known) <= DRIFT_MAX_MS {
             return known;
@@ -96,8 +99,9 @@ impl PublishedTime {
         (leader_time as i64).saturating_add(self.wall_offset(now))
     }
 
-    pub(crate) fn publish_agreed_offset(&self, offset: Option<i64>) {
-        self.agreed_offset.store(offset.unwrap_or(0), Ordering::Relaxed);
+    pub(crate) fn publish_cluster_time(&self, time: ClusterTime) {
+        self.cluster_offset.store(time.offset, Ordering::Relaxed);
+        self.agreed_offset.store(if time.is_agreed { time.offset } else { 0 }, Ordering::Relaxed);
     }
 
     /// Returns the agreed time minus [`machine_time`], if a majority of voters agrees on a time.
@@ -105,13 +109,22 @@ impl PublishedTime {
         Some(self.agreed_offset.load(Ordering::Relaxed)).filter(|offset| *offset != 0)
     }
 
-    /// Returns the time since 1970 by this machine's clock, unless the voters agree on another time.
+    /// Returns the [cluster time](crate::replica::agreed_time). Commands read no other Unix time.
     pub(crate) fn unix_time(&self) -> Duration {
-        let own = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let Some(offset) = self.agreed_offset() else { return own };
-        let agreed_us = (machine_clock().as_micros() as u64).saturating_add_signed(offset.saturating_mul(1_000));
-        let agreed = Duration::from_micros(agreed_us);
-        if agreed.abs_diff(own) <= Duration::from_millis(DRIFT_MAX_MS) { own } else { agreed }
+        self.unix_time_at(UNIX_EPOCH.elapsed().unwrap_or_default(), machine_clock())
+    }
+
+    /// Returns the cluster time at the moment when this machine's wall clock is `own`, and its boot clock is `machine`.
+    pub(crate) fn unix_time_at(&self, own: Duration, machine: Duration) -> Duration {
+        let offset = self.cluster_offset.load(Ordering::Relaxed);
+        let cluster_us = (machine.as_micros() as u64).saturating_add_signed(offset.saturating_mul(1_000));
+        let cluster = Duration::from_micros(cluster_us);
+        if offset == 0 || cluster.abs_diff(own) <= Duration::from_millis(DRIFT_MAX_MS) { own } else { cluster }
+    }
+
+    /// Returns [`PublishedTime::unix_time`] in milliseconds.
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.unix_time().as_millis() as u64
     }
 
     /// Publishes the result of [`Replica::fresh_at`](crate::replica::Replica::fresh_at).

@@ -104,6 +104,35 @@ fn one_wrong_clock_deletes_nothing_even_on_the_leader_and_is_reported() {
 }
 
 #[test]
+fn a_restarted_leader_with_a_wrong_clock_inherits_the_time_for_dates_and_streams() {
+    for hours in [5, -5] {
+        let mut cluster = Cluster::for_redis(3, &[]);
+        restart_with_clocks(&mut cluster, &[hours, 0, 0]);
+        cluster.wait_leader();
+        let right = &cluster.nodes[1];
+        wait_for("an agreed time", TIMEOUT, || (right.metric("clocks_agree") == 1).then_some(()));
+        for command in ["XADD jobs 1-0 f v", "XGROUP CREATE jobs g 0", "XREADGROUP GROUP g first STREAMS jobs >"] {
+            first_reply(right, command);
+        }
+        cluster.nodes[2].kill();
+        cluster.nodes[0].kill();
+        cluster.nodes[0].start();
+        cluster.wait_leader();
+        let wrong = &cluster.nodes[0];
+        wrong.wait_logged("Its clock is");
+        cluster.transfer_to(0);
+        assert_eq!(wrong.metric("clocks_agree"), 0);
+        let now = UNIX_EPOCH.elapsed().expect("1970 has passed").as_secs();
+        first_reply(wrong, &format!("SET token t EXAT {}", now + 7_200));
+        assert_eq!(hours_left(wrong, "token"), 2);
+        assert_eq!(first_reply(wrong, "XCLAIM jobs g second 600000 1-0"), Reply::texts(&[]));
+        first_reply(wrong, "XADD jobs * f v");
+        let near_now = format!("XRANGE jobs {}000 {}000", now - 60, now + 60);
+        assert_ne!(first_reply(wrong, &near_now), Reply::texts(&[]));
+    }
+}
+
+#[test]
 fn ttls_pause_if_the_clocks_disagree_or_the_outage_is_too_long() {
     for (nodes, hours, reason) in [(3, &[2, 4][..], "no majority"), (1, &[200], "--ttl-outage-max")] {
         let mut cluster = cluster_with_ttls(nodes, &[]);

@@ -21,6 +21,8 @@ pub(crate) struct Expiries {
     fastest: u64,
     /// Whether most wall clocks may be wrong. Deadlines in leader time must hold even then.
     distrusts_real_time: bool,
+    /// The most by which a leader's real time has been behind the simulated time.
+    lag_ms: i64,
 }
 
 impl Expiries {
@@ -33,6 +35,7 @@ impl Expiries {
             earliest: BTreeMap::new(),
             fastest: speeds.max().unwrap_or(0).max(1000),
             distrusts_real_time: plan.wrong_wall_clocks == Some(plan.nodes),
+            lag_ms: 0,
         }
     }
 
@@ -45,6 +48,13 @@ impl Expiries {
     pub(crate) fn record(&mut self, now: Time, deadline: u64, ttl: u64) {
         let earliest = self.earliest_end(now, ttl);
         self.earliest.entry(deadline).and_modify(|earlier| *earlier = earliest.min(*earlier)).or_insert(earliest);
+    }
+
+    /// Records how far a leader's real time is behind, and returns by how much that exceeds all earlier lags.
+    pub(crate) fn note_lag(&mut self, lag_ms: i64) -> i64 {
+        let before = self.lag_ms;
+        self.lag_ms = before.max(lag_ms);
+        self.lag_ms - before
     }
 
     /// Whether a server has computed this deadline.

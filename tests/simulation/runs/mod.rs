@@ -6,6 +6,7 @@
 //! | `schedules` | hand-written schedules |
 //! | `busy` | schedules of busy machines and frozen leaders |
 //! | `clones` | seeds in which machines are cloned and members move |
+//! | `tied_clocks` | seeds in which wrong clocks and absent nodes leave no agreed time |
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
 //! | `images` | seeds in which all disks return to images from different moments |
@@ -20,6 +21,7 @@ pub(crate) mod report;
 pub(crate) mod schedules;
 mod slow_links;
 pub(crate) mod swarm;
+mod tied_clocks;
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::simulation::plan::WallClock;
 use crate::simulation::world::drains::NodeDrain;
 use crate::simulation::world::vitals::NodeVitals;
+use crate::simulation::world::wall_clocks::NodeClocks;
 use apexkv::error::{Error, Result};
 use apexkv::peers::members::identity::{IdentityError, ThisNode};
 use apexkv::peers::members::known_members::KnownMembers;
@@ -190,6 +191,7 @@ pub(crate) struct NodeProcess {
     pub(crate) no_room: Option<NoRoom>,
     /// The times that the Raft turn has published. `shared.time` gets a copy that the real clock cannot age.
     pub(crate) time: Arc<PublishedTime>,
+    pub(super) wall_clocks: NodeClocks,
     pub(crate) shared: Arc<SharedState>,
     pub(crate) executors: NodeExecutors,
     /// The requests of the clients with leases and sessions.
@@ -495,6 +497,7 @@ pub(crate) fn assemble(
         read_queue,
         direct_rounds,
         traffic,
+        wall_clocks: NodeClocks::default(),
         vitals: NodeVitals::default(),
         drain,
         watermarks: Watermarks::open(watermarks, &payload, &known_members, number_of(node), hard_state.term)?,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use apexkv::raft::{EntryId, NodeId, RoleName};
 use apexkv::replica::Replica;
 use apexkv::replica::admission::AdmissionState;
+use apexkv::replica::agreed_time::ClusterTime;
 use apexkv::replica::event::{Event, ReplicaMessage};
 use apexkv::replica::position::Position;
 use apexkv::server::raft_host::{RaftHost, TurnStep, TurnWork};
@@ -125,8 +126,8 @@ impl RaftHost<u64> for Host<'_> {
         self.world.now / MILLISECOND
     }
 
-    fn agreed_offset(&self, voters: &[NodeId]) -> Option<i64> {
-        Some(self.world.agreed_time(self.node, voters)? - self.machine_clock().as_millis() as i64)
+    fn compare_clocks(&mut self, voters: &[NodeId], recorded: Option<i64>) -> ClusterTime {
+        self.world.compare_clocks(self.node, voters, recorded)
     }
 
     fn take_round_trips(&mut self) -> BTreeMap<NodeId, Duration> {
@@ -245,6 +246,7 @@ impl Host<'_> {
             self.show_state(replica);
         }
         self.world.check_removals(node, replica);
+        self.world.check_wall_clocks(node, replica);
         self.world.count_shortages(node, replica, replica.evictor.evicted - self.before.evicted);
         self.world.trace.note(&[0, node as u64, core.term(), core.commit(), core.durable(), core.last().index]);
         let admission = self.process().traffic.admission.state();

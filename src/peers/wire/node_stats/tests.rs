@@ -30,7 +30,7 @@ fn stats() -> NodeStats {
 #[test]
 fn the_extras_are_further_tags() {
     let critical = |causes: Vec<String>| StatsExtras { critical: Some(causes), ..StatsExtras::default() };
-    let cases: [(StatsExtras, &[u8]); 10] = [
+    let cases: [(StatsExtras, &[u8]); _] = [
         (StatsExtras::default(), b""),
         (StatsExtras { admin_url: Some("https://a:1".into()), ..StatsExtras::default() }, b"\x03\0\x0b\0https://a:1"),
         (StatsExtras { memory_bytes: Some(9), ..StatsExtras::default() }, b"\x06\0\x08\0\x09\0\0\0\0\0\0\0"),
@@ -39,6 +39,7 @@ fn the_extras_are_further_tags() {
             StatsExtras { departing: vec![NodeId(2), NodeId(5)], ..StatsExtras::default() },
             b"\x07\0\x08\0\x02\0\0\0\x05\0\0\0",
         ),
+        (StatsExtras { carried_ms: Some(5), ..StatsExtras::default() }, b"\x0b\0\x08\0\x05\0\0\0\0\0\0\0"),
         (StatsExtras { needs_drain: true, ..StatsExtras::default() }, b"\x08\0\0\0"),
         (StatsExtras { links: Some(Vec::new()), ..StatsExtras::default() }, b"\x0a\0\0\0"),
         (StatsExtras { links: Some(vec![NodeId(3)]), ..StatsExtras::default() }, b"\x0a\0\x04\0\x03\0\0\0"),
