@@ -127,6 +127,9 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
     let evicted = member.shared.space.evicted_keys.load(Ordering::Relaxed);
     text.counter("evicted_keys_total", "Keys that this node has evicted as the leader.", evicted as f64);
+    let restarted = member.shared.cursors.restarted_scans.load(Ordering::Relaxed);
+    let help = "Scans that started again at the first key, because their cursor was unknown.";
+    text.counter("restarted_scans_total", help, restarted as f64);
     let help = "Times that a command has let others pass while its values were read from the disk.";
     text.counter("cold_loads_total", help, member.shared.cold_loads.load(Ordering::Relaxed) as f64);
     text.gauge("leases", "Number of leases.", member.store.leases() as f64);

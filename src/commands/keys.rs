@@ -15,9 +15,9 @@ use crate::commands::strings::{distinct, one_or_zero};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::peers::cursors::ScanPosition;
 use crate::service::fault::Fault;
 use crate::service::limits::{KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
-use crate::service::reads::cursors::ScanPosition;
 use crate::service::reads::glob::{Glob, literal_prefix};
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::storage::files::event_list::EventClass;
@@ -238,9 +238,8 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
         None if txn.is_nested => (NESTED_SCAN_KEYS, NESTED_SCAN_NAMES),
         None => (10, 10),
     };
-    // An unknown cursor restarts the scan, which may repeat keys. An error would jam a client that stores its cursor.
-    let position = txn.shared.cursors.position(cursor).unwrap_or_else(ScanPosition::start);
-    let mut listing = Listing::new(pattern, position.after);
+    let position = txn.shared.cursors.resume(cursor);
+    let mut listing = Listing::new(pattern, Box::from(&*position.after));
     let left = txn.count_after(listing.prefix, &listing.last)?;
     let mut gain = left.saturating_sub(position.fewest_left) as usize;
     if txn.is_in_script {
@@ -257,8 +256,12 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
         listing.advance(txn, enough_names.min(count - listing.visited))?;
     }
     let fewest_left = position.fewest_left.min(left.saturating_sub(listing.visited as u64));
-    let reached = ScanPosition { after: listing.last, fewest_left };
-    let next = if listing.has_more { txn.shared.cursors.add(reached) } else { 0 };
+    let next = if listing.has_more {
+        txn.shared.cursors.advance(cursor, ScanPosition { after: listing.last.into(), fewest_left })
+    } else {
+        txn.shared.cursors.finish(cursor);
+        0
+    };
     scan_reply(txn, next, listing.names, wanted_type)
 }
 

@@ -6,7 +6,7 @@ use crate::net::tls::uris::ShownUris;
 use crate::net::tls::{Tls, names};
 use crate::peers::wire::handshake::{
     Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, TAKES_CLIENT_DEADLINES,
-    TAKES_CRASH_REPORTS, TAKES_SNAPSHOT_OFFERS, bare_hello,
+    TAKES_CRASH_REPORTS, TAKES_CURSORS, TAKES_SNAPSHOT_OFFERS, bare_hello,
 };
 use crate::raft::NodeId;
 use crate::storage::files::identity::Identity;
@@ -41,6 +41,7 @@ impl LocalEndpoint {
                 | SUPPORTS_LEVEL_3
                 | SUPPORTS_LEVEL_4
                 | OFFERS_FORWARDING
+                | TAKES_CURSORS
                 | TAKES_CRASH_REPORTS
                 | TAKES_SNAPSHOT_OFFERS
                 | TAKES_CLIENT_DEADLINES,

@@ -167,6 +167,7 @@ impl TestHost {
             admitted: seen.id,
             seen,
             replace_after: None,
+            cursors: Arc::default(),
             listeners: self.listeners(),
             watermarks_file,
             watermarks_payload,

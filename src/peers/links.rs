@@ -30,6 +30,8 @@ pub(crate) enum LinkWork {
     ReadLease(ReadLeaseMessage),
     /// Send this node's newest stats.
     Stats,
+    /// Send the next batch of SCAN cursors.
+    Cursors,
     Members(MembershipEntry),
     /// Send the tail of a partially written message.
     Finish,
@@ -55,6 +57,8 @@ pub(crate) struct LinkHandle {
     pub(crate) connected: Arc<AtomicBool>,
     /// Whether the process at the other end of the connection understands crash reports.
     pub(crate) takes_crash_reports: Arc<AtomicBool>,
+    /// Whether the worker waits for [`LinkWork::Cursors`]. The queue holds at most one such item.
+    pub(crate) awaits_cursors: Arc<AtomicBool>,
     /// The socket in use.
     pub(crate) socket: SocketInUse,
     /// The link is closed permanently, because the peer has left the cluster or this node is stopping.
@@ -68,6 +72,7 @@ impl LinkHandle {
             direct: Arc::default(),
             connected: Arc::default(),
             takes_crash_reports: Arc::default(),
+            awaits_cursors: Arc::default(),
             socket: Arc::default(),
             ended: Arc::default(),
         }
@@ -96,6 +101,13 @@ impl LinkHandle {
             SendOutcome::Complete => true,
             SendOutcome::Partial => self.queue.try_send(LinkWork::Finish).is_ok(),
             SendOutcome::Nothing => self.enqueue(LinkWork::Send(outgoing)),
+        }
+    }
+
+    /// Makes the worker look for cursors. If the queue is full, the cursors wait for the next call.
+    pub(crate) fn send_cursors(&self) {
+        if self.awaits_cursors.swap(false, Ordering::SeqCst) && !self.enqueue(LinkWork::Cursors) {
+            self.awaits_cursors.store(true, Ordering::SeqCst);
         }
     }
 
@@ -167,6 +179,12 @@ impl OutboundLinks {
             if is_chosen(peer) && links.control.connected.load(Ordering::SeqCst) {
                 links.control.enqueue(LinkWork::Stats);
             }
+        }
+    }
+
+    pub(crate) fn send_cursors(&self) {
+        for links in self.0.read().values() {
+            links.bulk.send_cursors();
         }
     }
 

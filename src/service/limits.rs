@@ -112,9 +112,6 @@ pub(crate) const MEMORY_SAMPLES_MAX: u64 = 1_000;
 pub(crate) const KEY_PATTERN_BYTES_MAX: usize = 1 << 10;
 /// Bytes of a page of key names. KEYS moves to the executor if it finds more.
 pub(crate) const NAMES_BYTES_MAX: usize = SCAN_PAGE_BYTES;
-/// Open cursors of a node, and the bytes of their keys. Beyond that, used ones are evicted first, then the oldest.
-pub(crate) const CURSORS_MAX: usize = 16 << 10;
-pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 
 // Watches on ranges of keys.
 

@@ -1,5 +1,6 @@
 //! A client's session, and the state that commands share besides the keys.
 
+use crate::peers::cursors::Cursors;
 use crate::replica::fences::Fences;
 use crate::replica::surroundings::PublishedSurroundings;
 use crate::runtime::bell::Bell;
@@ -19,7 +20,6 @@ use crate::service::cluster::node_view::NodeView;
 use crate::service::cluster::standing::PublishedStanding;
 use crate::service::limits::Limits;
 use crate::service::pubsub::Channels;
-use crate::service::reads::cursors::Cursors;
 use crate::service::reads::polls::ConsumerPolls;
 use crate::service::replies::chunks::Streamer;
 use crate::service::replies::flusher::StallLimits;
@@ -71,7 +71,7 @@ pub(crate) struct SharedState {
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) running_script: RunningScript,
     pub(crate) long_work: LongWork,
-    pub(crate) cursors: Cursors,
+    pub(crate) cursors: Arc<Cursors>,
     pub(crate) standing: PublishedStanding,
     pub(crate) drain: PublishedDrain,
     /// `--advertise-balancer`.

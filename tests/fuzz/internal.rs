@@ -23,7 +23,7 @@ use crate::commands::{dump, lua};
 use crate::net::tls::ca::CertificateAuthority;
 use crate::net::tls::names;
 use crate::peers::wire::frame::Frame;
-use crate::peers::wire::{node_stats, read_lease};
+use crate::peers::wire::{cursor, node_stats, read_lease};
 use crate::protocols::resp::decode_forwarded;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginValue;
@@ -107,6 +107,7 @@ fn forwarded_requests(input: &[u8]) -> bool {
 fn peer_extensions(input: &[u8]) -> bool {
     let frame = Frame { head: input.to_vec(), records: Vec::new() };
     let accepted = [
+        matches!(cursor::decode(&frame), Ok(Some(_))),
         matches!(read_lease::decode(&frame), Ok(Some(_))),
         node_stats::extras(&frame).is_some(),
         OriginValue::parse(1, input).is_some(),

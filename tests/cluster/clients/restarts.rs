@@ -54,6 +54,25 @@ fn a_scan_returns_each_lasting_member_once_while_the_set_changes_and_the_node_re
 }
 
 #[test]
+fn a_scan_of_the_keys_outlasts_a_rolling_restart() {
+    let mut cluster = Cluster::for_redis(3, &[]);
+    let mut redis = cluster.nodes[0].redis();
+    redis.run("MSET a 1 b 1 c 1");
+    let page = texts(redis.run("SCAN 0 COUNT 2"));
+    assert_eq!(page[1..], ["a", "b"]);
+    for node in &mut cluster.nodes {
+        node.stop();
+        node.start();
+        node.wait_ready();
+    }
+    let (leader, _) = cluster.wait_leader();
+    let mut redis = cluster.nodes[leader].redis();
+    assert_eq!(texts(redis.run(&format!("SCAN {}", page[0]))), ["0", "c"]);
+    assert_eq!(texts(redis.run("SCAN 7")), ["0", "a", "b", "c"]);
+    assert_eq!(cluster.nodes[leader].metric("restarted_scans_total"), 1);
+}
+
+#[test]
 fn generated_ids_follow_the_wall_clock_and_never_go_back() {
     let mut cluster = Cluster::for_redis(1, &[]);
     let (mut redis, before) = (cluster.nodes[0].redis(), now_ms());

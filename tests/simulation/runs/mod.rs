@@ -6,6 +6,7 @@
 //! | `schedules` | hand-written schedules |
 //! | `busy` | schedules of busy machines and frozen leaders |
 //! | `clones` | seeds in which machines are cloned and members move |
+//! | `scans` | seeds in which the leader changes at any page of a SCAN |
 //! | `tied_clocks` | seeds in which wrong clocks and absent nodes leave no agreed time |
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
@@ -18,6 +19,7 @@ pub(crate) mod counts;
 mod failovers;
 mod images;
 pub(crate) mod report;
+mod scans;
 pub(crate) mod schedules;
 mod slow_links;
 pub(crate) mod swarm;
