@@ -76,7 +76,7 @@ impl BackupStream {
         let mut preface = Vec::new();
         if state.level > LEVEL {
             preface = level_record(state.level);
-            let unix_ms = permit.0.shared.time.unix_ms();
+            let unix_ms = permit.0.shared.time.backup_unix_ms();
             let times = [state.leader_ms, unix_ms].map(u64::to_le_bytes).concat();
             encode_record(&mut preface, state.last, Operation::Set { key: BACKUP_TIME, value: &times }.into());
         }

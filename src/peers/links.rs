@@ -59,6 +59,8 @@ pub(crate) struct LinkHandle {
     pub(crate) takes_crash_reports: Arc<AtomicBool>,
     /// Whether the worker waits for [`LinkWork::Cursors`]. The queue holds at most one such item.
     pub(crate) awaits_cursors: Arc<AtomicBool>,
+    /// The queue was too full for [`LinkWork::Cursors`].
+    pub(crate) has_missed_cursors: Arc<AtomicBool>,
     /// The socket in use.
     pub(crate) socket: SocketInUse,
     /// The link is closed permanently, because the peer has left the cluster or this node is stopping.
@@ -73,6 +75,7 @@ impl LinkHandle {
             connected: Arc::default(),
             takes_crash_reports: Arc::default(),
             awaits_cursors: Arc::default(),
+            has_missed_cursors: Arc::default(),
             socket: Arc::default(),
             ended: Arc::default(),
         }
@@ -104,10 +107,11 @@ impl LinkHandle {
         }
     }
 
-    /// Makes the worker look for cursors. If the queue is full, the cursors wait for the next call.
+    /// Makes the worker look for cursors. If the queue is full, the worker retries after its next write.
     pub(crate) fn send_cursors(&self) {
         if self.awaits_cursors.swap(false, Ordering::SeqCst) && !self.enqueue(LinkWork::Cursors) {
             self.awaits_cursors.store(true, Ordering::SeqCst);
+            self.has_missed_cursors.store(true, Ordering::SeqCst);
         }
     }
 

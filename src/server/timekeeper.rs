@@ -12,6 +12,8 @@ const INTERVAL_MS: u64 = 100;
 #[derive(Default)]
 pub(super) struct Timekeeper {
     compare_at: u64,
+    /// The Unix time of the last clock record that had one. A leader without an agreed time writes records without.
+    recorded_ms: Option<u64>,
     published: ClockSample,
 }
 
@@ -28,7 +30,8 @@ impl Timekeeper {
         let is_new_leader = replica.is_leader() && replica.leader_time().is_none();
         if now >= self.compare_at || is_new_leader {
             self.compare_at = now + INTERVAL_MS;
-            let recorded = replica.recorded_unix_ms().map(|unix_ms| unix_ms as i64 - now as i64);
+            self.recorded_ms = replica.recorded_unix_ms().or(self.recorded_ms);
+            let recorded = self.recorded_ms.map(|unix_ms| unix_ms as i64 - now as i64);
             time.publish_cluster_time(host.compare_clocks(&replica.node().config().voters, recorded));
         }
         replica.clock.real.agreed = time.agreed_offset().map(|offset| now.saturating_add_signed(offset));

@@ -4,6 +4,7 @@ use crate::replica::age::age_at;
 use crate::replica::agreed_time::ClusterTime;
 use crate::replica::real_time::{DRIFT_MAX_MS, UncountedOutage};
 use crate::replica::time::{ClockSample, LeaderTimeSample};
+use crate::runtime::clocks;
 use apexkv_client::protocol::TXN_LIFE_MAX;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -120,6 +121,12 @@ impl PublishedTime {
         let cluster_us = (machine.as_micros() as u64).saturating_add_signed(offset.saturating_mul(1_000));
         let cluster = Duration::from_micros(cluster_us);
         if offset == 0 || cluster.abs_diff(own) <= Duration::from_millis(DRIFT_MAX_MS) { own } else { cluster }
+    }
+
+    /// Returns the date of a backup. Without an agreed time, the cluster time may follow a slow clock, and a restore
+    /// would then end all TTLs early.
+    pub(crate) fn backup_unix_ms(&self) -> u64 {
+        if self.agreed_offset().is_some() { self.unix_ms() } else { self.unix_ms().max(clocks::unix_ms()) }
     }
 
     /// Returns [`PublishedTime::unix_time`] in milliseconds.

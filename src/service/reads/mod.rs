@@ -1,4 +1,4 @@
-//! What read commands need besides the keys: patterns, hit counts, and the last polls of stream consumers.
+//! What read commands need besides the keys: patterns, and the last polls of stream consumers.
 
 pub(crate) mod glob;
 pub(crate) mod polls;
