@@ -88,5 +88,5 @@ impl Ballast {
 
 /// A key keeps its value, so a write with an unknown outcome may take effect at any time.
 fn value(number: u64) -> Vec<u8> {
-    (number + 1).to_be_bytes().repeat(VALUE_BYTES / size_of::<u64>())
+    (number + 1).to_le_bytes().repeat(VALUE_BYTES / size_of::<u64>())
 }
