@@ -8,6 +8,7 @@ use crate::admin::status::StatusView;
 use crate::admin::tolerance::{SURVEY_TIMEOUT, Survey, ToleranceVerdict};
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::RoleName;
+use crate::replica::position::Position;
 use crate::service::cluster::drain::DrainPhase;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
@@ -168,10 +169,16 @@ pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &Htt
 pub(crate) fn own_health(status: &StatusView) -> NodeStats {
     let position = status.position.latest();
     let turn = status.metrics.raft_turn.elapsed();
+    let is_ready = CHECKS.iter().all(|(_, check)| check(status).is_none());
+    health_at(&position, turn, is_ready)
+}
+
+/// `turn` is the time since the Raft thread's loop last ran.
+pub(crate) fn health_at(position: &Position, turn: Option<Duration>, is_ready: bool) -> NodeStats {
     NodeStats {
         leads: position.role == Some(RoleName::Leader),
         live: position.able && position.role != Some(RoleName::Learner) && turn.is_some_and(|turn| turn < STUCK_AFTER),
-        ready: CHECKS.iter().all(|(_, check)| check(status).is_none()),
+        ready: is_ready,
         short_of_room: position.no_room.is_some(),
         applied: position.applied,
         term: position.term,

@@ -4,7 +4,7 @@
 //! The voters that count are the largest set of healthy voters that are all linked with each other. Whichever voters
 //! fail, the rest of that set can elect a leader and commit, as long as the rest is a majority.
 
-use crate::peers::wire::node_stats::NodeStats;
+use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
 use crate::raft::{NodeId, quorum};
 use crate::service::cluster::topology::DOWN_AFTER;
 use std::collections::VecDeque;
@@ -12,17 +12,21 @@ use std::time::Duration;
 
 /// A voter may trail the leader for as long as a voter may be silent.
 const LAG_MAX: Duration = DOWN_AFTER;
+/// This problem is critical from the start of the headroom on. The stats of 0.4.0 list it too.
+pub(crate) const DISK: &str = "disk";
 
 /// Why a voter does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Impairment {
     Disconnected,
+    Replaced,
     Silent,
     FullDisk,
     Unready,
     Stalled,
     OtherTerm { term: u64, expected: u64 },
     NoTarget,
+    VotersChanging,
     Behind { applied: u64, target: u64 },
     Unlinked { peer: NodeId },
 }
@@ -32,12 +36,14 @@ impl Impairment {
     pub(crate) fn describe(self, id_of: impl Fn(NodeId) -> String) -> String {
         match self {
             Impairment::Disconnected => "is not connected".to_owned(),
+            Impairment::Replaced => "is being replaced".to_owned(),
             Impairment::Silent => "has not responded".to_owned(),
             Impairment::FullDisk => "has a full disk".to_owned(),
             Impairment::Unready => "is not ready; its /readyz says why".to_owned(),
             Impairment::Stalled => "has a stalled disk, or is stuck".to_owned(),
             Impairment::OtherTerm { term, expected } => format!("is in term {term}, not {expected}"),
-            Impairment::NoTarget => "cannot be compared with the leader".to_owned(),
+            Impairment::NoTarget => "cannot be assessed until a leader reports".to_owned(),
+            Impairment::VotersChanging => "waits until a change of the voters is committed".to_owned(),
             Impairment::Behind { applied, target } => format!("has applied {applied} of {target} entries"),
             Impairment::Unlinked { peer } => format!("is not linked both ways with {}", id_of(peer)),
         }
@@ -46,7 +52,12 @@ impl Impairment {
 
 /// Determines whether a voter with these stats can be relied on for the quorum. The voter must have applied
 /// `target_index`, which is `None` if no leader has set a target.
-pub(crate) fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> Result<(), Impairment> {
+pub(crate) fn voter_health(
+    stats: &NodeStats,
+    extras: &StatsExtras,
+    term: u64,
+    target_index: Option<u64>,
+) -> Result<(), Impairment> {
     if stats.short_of_room {
         return Err(Impairment::FullDisk);
     }
@@ -55,6 +66,10 @@ pub(crate) fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u6
     }
     if !stats.live {
         return Err(Impairment::Stalled);
+    }
+    // A majority that needs a disk in its headroom refuses plain writes.
+    if extras.critical.iter().flatten().any(|cause| cause == DISK) {
+        return Err(Impairment::FullDisk);
     }
     if stats.term != term {
         return Err(Impairment::OtherTerm { term: stats.term, expected: term });

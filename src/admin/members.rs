@@ -1,30 +1,24 @@
-//! The members and join requests in STATUS, each with a short description. The leader reports what it observes itself.
-//! Other nodes rely on the node stats that each member sends once per second.
-//! The margin comes from the latest stats, on every node.
+//! The members and join requests in STATUS, each with a short description.
 
-use crate::admin::margin::{Impairment, LeaderProgress, Margin, VoterReport, voter_health};
+use crate::admin::contacts::{Contacts, SILENT_AFTER, summarize};
+use crate::admin::margin::{Impairment, LeaderProgress, Margin};
 use crate::peers::Peers;
 use crate::raft::{NodeId, RoleName};
 use crate::replica::controller::{AutoJoinList, JoinMode, JoinRequest, MemberHealth, Quorum, SupportedLevels};
 use crate::replica::position::Position;
-use crate::storage::files::membership::{LEVEL_MAX, Member, Membership, MembershipEntry, Plan, Role};
+use crate::storage::files::membership::{LEVEL_MAX, Member, Membership, Plan, Role};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// A member not heard from for this long is reported as silent.
-const SILENT_AFTER: Duration = Duration::from_secs(3);
 
 /// The membership, and this node's contact with each member.
 pub(super) struct Members<'a> {
     peers: &'a Peers,
-    uptime: Duration,
     progress: LeaderProgress,
     eligible: Arc<AutoJoinList>,
     position: &'a Position,
     membership: &'a Membership,
-    contacts: BTreeMap<NodeId, MemberHealth>,
+    contacts: Contacts<'a>,
     own: NodeId,
     levels: Arc<SupportedLevels>,
 }
@@ -39,65 +33,28 @@ impl<'a> Members<'a> {
         position: &'a Position,
     ) -> Option<Members<'a>> {
         let membership = &position.members.as_ref()?.membership;
-        let leads = position.role == Some(RoleName::Leader) && !position.outlook.contacts.is_empty();
-        let contacts = if leads {
-            let observed = |number, contact: &MemberHealth| MemberHealth {
-                live: contact.live && is_connected(peers, number),
-                ..*contact
-            };
-            position.outlook.contacts.iter().map(|(number, contact)| (*number, observed(*number, contact))).collect()
-        } else {
-            let numbers = membership.members.iter().map(|member| member.number);
-            numbers.map(|number| (number, reported_health(peers, uptime, position, number))).collect()
-        };
         Some(Members {
             peers,
-            uptime,
             progress,
             eligible: peers.eligible(),
             position,
             membership,
-            contacts,
+            contacts: Contacts::new(peers, uptime, position),
             own: peers.own(),
             levels: peers.supported_levels(),
         })
     }
 
     fn contact(&self, number: NodeId) -> MemberHealth {
-        self.contacts.get(&number).copied().unwrap_or_default()
+        self.contacts.health_of(number)
     }
 
-    /// Counts the voters, and those among them that are live.
     pub(super) fn quorum(&self) -> Quorum {
-        let voters = || self.membership.members.iter().filter(|member| member.role == Role::Voter);
-        Quorum { voters: voters().count(), live: voters().filter(|voter| self.contact(voter.number).live).count() }
+        self.contacts.quorum()
     }
 
     pub(super) fn margin(&self) -> Margin {
-        let voters = voters(self.position.members.as_ref());
-        let reports: Vec<VoterReport> = voters.into_iter().map(|voter| self.report(voter)).collect();
-        Margin::of(&reports)
-    }
-
-    fn report(&self, node: NodeId) -> VoterReport {
-        let heard = self.peers.stats_of_member(node).filter(|heard| heard.at.elapsed() < SILENT_AFTER);
-        let health = if !is_connected(self.peers, node) {
-            Err(Impairment::Disconnected)
-        } else if let Some(heard) = &heard {
-            voter_health(&heard.stats, self.position.term, self.target_index(heard.at.elapsed()))
-        } else {
-            Err(Impairment::Silent)
-        };
-        let links = heard.and_then(|heard| heard.extras.links.clone());
-        // A leader always lists itself as live, even with a hung disk or a stuck Raft thread.
-        let is_stalled_here = node == self.own && (!self.position.able || health == Err(Impairment::Stalled));
-        VoterReport { node, is_live: self.contact(node).live && !is_stalled_here, health, links }
-    }
-
-    /// Returns the index that stats of this age must show. No voter counts without a leader, or while voters change.
-    fn target_index(&self, age: Duration) -> Option<u64> {
-        let is_settled = self.position.leader.is_some() && !are_voters_changing(self.position);
-        is_settled.then(|| self.progress.target_index(self.uptime.saturating_sub(age)))
+        self.contacts.margin(&self.progress)
     }
 
     /// Returns the `quorum` field of STATUS.
@@ -106,13 +63,6 @@ impl<'a> Members<'a> {
         let Quorum { voters, live } = quorum;
         let needed = quorum.needed();
         let margin = self.margin();
-        let text = match margin.spare {
-            ..0 => "nothing can be written".to_owned(),
-            0 => "none may fail".to_owned(),
-            spare => format!("{spare} may fail"),
-        };
-        let text =
-            format!("{voters} voter{}, {live} live, {needed} needed: {text}", if voters == 1 { "" } else { "s" });
         let id_of = |node| self.peers.id_of(node);
         let describe = |(node, impairment): &(NodeId, Impairment)| {
             let reason = impairment.describe(id_of);
@@ -124,7 +74,7 @@ impl<'a> Members<'a> {
             "needed": needed,
             "margin": margin.spare,
             "uncounted": margin.uncounted.iter().map(describe).collect::<Value>(),
-            "text": text,
+            "text": summarize(quorum, &margin),
         })
     }
 
@@ -219,33 +169,6 @@ impl<'a> Members<'a> {
             _ => format!("asks to replace member {number}: apexkv-client member replace {id}"),
         }
     }
-}
-
-pub(super) fn voters(entry: Option<&MembershipEntry>) -> Vec<NodeId> {
-    let members = entry.iter().flat_map(|entry| &entry.membership.members);
-    members.filter(|member| member.role == Role::Voter).map(|member| member.number).collect()
-}
-
-/// Until a change of the voters is committed, a failure may bring the former voters back.
-pub(super) fn are_voters_changing(position: &Position) -> bool {
-    voters(position.members.as_ref()) != voters(position.committed_members.as_ref())
-}
-
-/// A link closes as soon as a process dies, whereas a new leader initially assumes that every member is live.
-fn is_connected(peers: &Peers, number: NodeId) -> bool {
-    number == peers.own() || peers.alive(number)
-}
-
-/// Returns a member's health as its node stats report it, for a node that is not the leader.
-fn reported_health(peers: &Peers, uptime: Duration, position: &Position, number: NodeId) -> MemberHealth {
-    if number == peers.own() {
-        // Only the leader knows whether a learner has caught up.
-        return MemberHealth { live: position.able, able: position.able, ..MemberHealth::default() };
-    }
-    let heard = peers.stats_of(number);
-    let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
-    let live = is_connected(peers, number) && age < SILENT_AFTER && heard.is_some_and(|heard| heard.stats.live);
-    MemberHealth { silent_ms: age.as_millis() as u64, live, ..MemberHealth::default() }
 }
 
 /// Returns the public prefix of a data directory's uuid. The full uuid is a secret.

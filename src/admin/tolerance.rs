@@ -8,9 +8,9 @@
 //! The operator should query a voter that stays up: the other voters report a silent loss of their links only after
 //! seconds, and releases up to 0.4.0 report no links.
 
+use crate::admin::contacts::{are_voters_changing, voters};
 use crate::admin::links::linked_members;
 use crate::admin::margin::{Impairment, Margin, VoterReport, voter_health};
-use crate::admin::members::{are_voters_changing, voters};
 use crate::admin::status::StatusView;
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::{NodeId, RoleName, quorum};
@@ -64,7 +64,7 @@ impl Survey {
         if are_voters_changing(&position) {
             return ToleranceVerdict::NotTolerated("a change of the voters is not committed yet".to_owned());
         }
-        let peers = &member.peers;
+        let peers = &*member.peers;
         let began = self.began;
         let fresh = |node| peers.stats_of(node).filter(|heard| heard.sent_after(began) && heard.at.elapsed() < OVERDUE);
         if self.target_index.is_none() {
@@ -76,13 +76,17 @@ impl Survey {
         }
         let report = |node| {
             let (health, links) = if node == peers.own() {
-                (voter_health(own, position.term, self.target_index), Some(linked_members(peers, &position)))
+                let extras = peers.stats_of_member(node).map(|heard| heard.extras).unwrap_or_default();
+                (voter_health(own, &extras, position.term, self.target_index), Some(linked_members(peers, &position)))
             } else if !peers.alive(node) {
                 (Err(Impairment::Disconnected), None)
             } else if let Some(heard) = fresh(node)
                 && !is_silent(&position, node)
             {
-                (voter_health(&heard.stats, position.term, self.target_index), heard.extras.links.clone())
+                (
+                    voter_health(&heard.stats, &heard.extras, position.term, self.target_index),
+                    heard.extras.links.clone(),
+                )
             } else {
                 (Err(Impairment::Silent), None)
             };
@@ -103,11 +107,12 @@ fn is_silent(position: &Position, node: NodeId) -> bool {
 /// report a new link at different moments.
 fn may_pass(impairment: Impairment) -> bool {
     match impairment {
-        Impairment::Disconnected | Impairment::FullDisk | Impairment::Unready => false,
+        Impairment::Disconnected | Impairment::Replaced | Impairment::FullDisk | Impairment::Unready => false,
         Impairment::Silent
         | Impairment::Stalled
         | Impairment::OtherTerm { .. }
         | Impairment::NoTarget
+        | Impairment::VotersChanging
         | Impairment::Behind { .. }
         | Impairment::Unlinked { .. } => true,
     }

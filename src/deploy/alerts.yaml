@@ -160,7 +160,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.peer }} is {{ $value | humanize }} entries behind" }
       - alert: ApexKVConnectionsNearlyUsedUp
-        expr: apexkv_client_connections / apexkv_client_connections_limit > 0.8
+        expr: apexkv_client_connections / apexkv_client_connections_limit >= 0.8
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit" }

@@ -36,8 +36,20 @@ pub(crate) enum RefusalReason {
     Upgrade,
     /// The batch is bound to another term. Its reads are refused, too.
     OtherTerm,
-    /// Anything else: full disks, a full index, changed permissions.
-    Persistent,
+    /// The batch has missed a change of the permissions, the leader or the time. The client's next attempt may succeed.
+    Outdated,
+    Persistent(Obstacle),
+}
+
+/// A cause of refusals that may last until an operator acts. STATUS has a problem for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    ReadOnly,
+    Index,
+    /// The leader's disk or a majority's disks lack space.
+    Disk,
+    /// Too few voters respond and have a working disk with free space.
+    Majority,
 }
 
 impl WriteRefusal {
@@ -77,11 +89,13 @@ pub(crate) struct HoldQueue<C> {
     overtaken: bool,
     /// Batches with more bytes of records are oversized.
     oversized: usize,
+    /// The cause of the latest lasting refusal, until the Raft turn publishes it.
+    pub(crate) last_obstacle: Option<Obstacle>,
 }
 
 impl<C> HoldQueue<C> {
     pub(crate) fn new(oversized: usize) -> HoldQueue<C> {
-        HoldQueue { queue: VecDeque::new(), aside: Vec::new(), overtaken: false, oversized }
+        HoldQueue { queue: VecDeque::new(), aside: Vec::new(), overtaken: false, oversized, last_obstacle: None }
     }
 
     /// See [`AdmissionControl::set_oversized`](crate::replica::admission::AdmissionControl::set_oversized).

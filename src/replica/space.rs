@@ -15,7 +15,7 @@ pub(crate) struct DiskLevel {
 }
 
 impl DiskLevel {
-    fn is_in_headroom(self) -> bool {
+    pub(crate) fn is_in_headroom(self) -> bool {
         self.free < self.headroom
     }
 

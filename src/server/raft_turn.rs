@@ -191,6 +191,9 @@ impl<C: Clone> ReplicaDriver<C> {
         self.replica.tick_after_wait(elapsed_ms, self.planned_wait_ms);
         self.timeout_reporter.report(&self.replica, &self.published.time);
         self.publish_space_figures();
+        if let Some(obstacle) = self.replica.take_obstacle() {
+            *self.published.shared.space.last_obstacle.lock() = Some(obstacle);
+        }
         host.observe(TurnStep::Ticked, &self.replica);
     }
 

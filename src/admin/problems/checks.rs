@@ -1,7 +1,7 @@
 //! One function for each cause of a problem. Each says how urgent it is, what is wrong, and what helps.
 
-use super::trends::Trends;
-use crate::admin::links::missing_links;
+use super::trends::{ArchiveHealth, Trends};
+use crate::admin::links::describe_missing_links;
 use crate::admin::margin::Impairment;
 use crate::net::tls::expiry::{CA_REMEDY, EXPIRY_WARNING, Expiry, describe_ca_end};
 use crate::peers::Peers;
@@ -10,6 +10,7 @@ use crate::peers::snapshot_room::NoRoom;
 use crate::raft::{Fork, RoleName};
 use crate::replica::agreed_time::SPREAD_MAX_MS;
 use crate::replica::controller::upgrade::UpgradeBlockers;
+use crate::replica::hold::Obstacle;
 use crate::replica::position::Position;
 use crate::replica::real_time::UncountedOutage;
 use crate::runtime::clocks::wall_clock_offset;
@@ -48,6 +49,8 @@ const RESTART_SECONDS: u64 = 10;
 const FRUITLESS_TERMS: u64 = 3;
 /// An outage that TTLs have not counted is a problem for this long.
 const PAUSED_TTLS_TIME: Duration = Duration::from_secs(900);
+/// As in the alert `ApexKVArchiveLags`.
+const ARCHIVE_LAG_MAX: Duration = Duration::from_secs(120);
 
 /// The numbers are the values of the metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -224,12 +227,8 @@ pub(super) fn link(node: &Observed<'_>) -> Diagnosis {
     if node.trends.missing_link_seconds < RESTART_SECONDS || majority(node).is_some() {
         return None;
     }
-    let missing = missing_links(node.member?.peers, &node.position);
-    if missing.is_empty() {
-        return None;
-    }
-    let remedy = "Start or replace a voter that is down; otherwise run `apexkv doctor` at both ends.";
-    Some((Warning, format!("It has no link {}. {remedy}", missing.join(" or "))))
+    let peers = node.member?.peers;
+    Some((Warning, describe_missing_links(peers, &peers.id_of(peers.own()), &node.position)?))
 }
 
 pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
@@ -403,8 +402,12 @@ pub(super) fn paused_ttls(node: &Observed<'_>) -> Diagnosis {
 /// Requests keep failing, and no other problem of this node explains that.
 pub(super) fn overload(node: &Observed<'_>) -> Diagnosis {
     let trends = &node.trends;
-    let text = if trends.too_few_disks.is_lasting() {
-        "It refuses writes, because too few nodes have free space and a working disk. Fix the disks of the others."
+    let text = if let Some(obstacle) = trends.obstacle
+        && trends.obstructions.is_lasting()
+    {
+        describe_obstacle(obstacle)
+    } else if trends.too_few_disks.is_lasting() {
+        describe_obstacle(Obstacle::Majority)
     } else if trends.disk_backlog.is_lasting() {
         "It refuses writes, because its disk cannot keep up. Reduce the load, or use a faster disk."
     } else if trends.quorum_backlog.is_lasting() {
@@ -416,6 +419,41 @@ pub(super) fn overload(node: &Observed<'_>) -> Diagnosis {
         return None;
     };
     Some((Critical, text.to_owned()))
+}
+
+/// The obstacle is on other nodes, or it comes and goes between the checks.
+fn describe_obstacle(obstacle: Obstacle) -> &'static str {
+    match obstacle {
+        Obstacle::ReadOnly => {
+            "It refuses writes, because the cluster keeps turning read-only. Look for a running move."
+        }
+        Obstacle::Index => "It refuses writes, because the index of keys keeps filling up. Delete keys, or add memory.",
+        Obstacle::Disk => {
+            "It refuses writes, because too few running voters have disk space for them. Delete keys, enlarge the \
+             disks, or start a voter that is down."
+        }
+        Obstacle::Majority => {
+            "It refuses writes, because too few nodes have free space and a working disk. Fix the disks of the others."
+        }
+    }
+}
+
+/// A rolling restart changes the leader too, so this is only a notice.
+pub(super) fn elections(node: &Observed<'_>) -> Diagnosis {
+    let text = "The leader has changed at least four times in 15 minutes. Unless nodes were restarted, check the links \
+                and disks with `apexkv doctor`.";
+    node.trends.leader_changes.are_frequent().then(|| (Notice, text.to_owned()))
+}
+
+/// No request fails because of an archive, so this is only a notice.
+pub(super) fn archive(node: &Observed<'_>) -> Diagnosis {
+    let ArchiveHealth { lag, has_gap } = node.trends.archives;
+    if lag > ARCHIVE_LAG_MAX {
+        let remedy = "Read the archiver's log. If the archiver is gone for good, run `apexkv-client backup --forget`.";
+        return Some((Notice, format!("The continuous backup is {} behind. {remedy}", HumanDuration(lag))));
+    }
+    let text = "The continuous backup has a gap. See `apexkv timeline`, and raise --history-disk-bytes.";
+    has_gap.then(|| (Notice, text.to_owned()))
 }
 
 /// Only the leader reports this, because it decides on an upgrade.

@@ -12,7 +12,8 @@ pub(super) mod checks;
 pub(crate) mod journal;
 pub(super) mod trends;
 
-use crate::admin::margin::Impairment;
+use crate::admin::margin::{DISK, Impairment};
+use crate::replica::hold::Obstacle;
 use checks::{Diagnosis, Observed, Urgency};
 use serde_json::{Value, json};
 
@@ -30,8 +31,8 @@ const STARTUP: &str = "startup";
 const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
 const CORRUPTION: &str = "corruption";
-const DISK: &str = "disk";
 const DIVERGENCE: &str = "divergence";
+const INDEX: &str = "index";
 const DISK_STALL: &str = "disk_stall";
 const LEADER: &str = "leader";
 const FORWARDING: &str = "forwarding";
@@ -40,7 +41,7 @@ const LINK: &str = "link";
 const BEHIND: &str = "behind";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
-const CHECKS: [(&str, ProblemCheck); 22] = [
+const CHECKS: [(&str, ProblemCheck); 24] = [
     (CORRUPTION, checks::corruption),
     (STARTUP, checks::startup),
     (DISK, checks::disk),
@@ -51,7 +52,7 @@ const CHECKS: [(&str, ProblemCheck); 22] = [
     (LEADER, checks::leader),
     (READ_ONLY, checks::read_only),
     ("banned_request", checks::banned_request),
-    ("index", checks::index),
+    (INDEX, checks::index),
     (FORWARDING, checks::forwarding),
     (LINK, checks::link),
     (BEHIND, checks::behind),
@@ -62,6 +63,8 @@ const CHECKS: [(&str, ProblemCheck); 22] = [
     ("paused_ttls", checks::paused_ttls),
     ("eviction", checks::eviction),
     (OVERLOAD, checks::overload),
+    ("elections", checks::elections),
+    ("archive", checks::archive),
     ("feature_level", checks::feature_level),
 ];
 
@@ -69,11 +72,12 @@ const CHECKS: [(&str, ProblemCheck); 22] = [
 /// reports the other causes.
 fn causes_of(impairment: Impairment) -> &'static [&'static str] {
     match impairment {
-        Impairment::Disconnected | Impairment::Silent | Impairment::Unlinked { .. } => &[LINK],
+        Impairment::Disconnected | Impairment::Replaced | Impairment::Silent | Impairment::Unlinked { .. } => &[LINK],
         Impairment::FullDisk => &[DISK],
         Impairment::Unready => &[CORRUPTION, DIVERGENCE, DISK_STALL, MAJORITY, LEADER, FORWARDING, BEHIND],
         Impairment::Stalled | Impairment::Behind { .. } => &[CORRUPTION, DISK_STALL, BEHIND],
         Impairment::OtherTerm { .. } | Impairment::NoTarget => &[MAJORITY, LEADER, BEHIND],
+        Impairment::VotersChanging => &[MAJORITY, LEADER, LINK],
     }
 }
 
@@ -108,6 +112,17 @@ impl Problems {
         self.critical().any(|cause| cause != OVERLOAD)
             || self.urgency(STARTUP).is_some()
             || self.urgency(READ_ONLY).is_some()
+    }
+
+    /// Whether the check for this obstacle has found it. Otherwise `overload` reports the refusals.
+    pub(super) fn report(&self, obstacle: Obstacle) -> bool {
+        let (causes, urgency): (&[&str], Urgency) = match obstacle {
+            Obstacle::ReadOnly => (&[READ_ONLY], Urgency::Warning),
+            Obstacle::Index => (&[INDEX], Urgency::Critical),
+            Obstacle::Disk => (&[DISK], Urgency::Critical),
+            Obstacle::Majority => (&[DISK, MAJORITY], Urgency::Critical),
+        };
+        causes.iter().any(|cause| self.urgency(cause) == Some(urgency))
     }
 
     /// Whether `behind` must report this impairment of the node, because no other problem does.

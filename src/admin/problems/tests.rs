@@ -79,6 +79,27 @@ fn failures_are_an_overload_if_they_last_and_have_no_other_cause() {
 }
 
 #[test]
+fn a_lasting_refusal_is_an_overload_unless_its_own_check_reports_it() {
+    for (obstacle, own, words) in [
+        (Obstacle::ReadOnly, only(READ_ONLY, Warning), "read-only"),
+        (Obstacle::Index, only(INDEX, Critical), "index"),
+        (Obstacle::Disk, only(DISK, Critical), "disk space"),
+        (Obstacle::Majority, only(MAJORITY, Critical), "too few nodes"),
+    ] {
+        let status = node();
+        for (problems, expected) in [(only("memory", Critical), true), (own, false), (only(DISK, Warning), true)] {
+            let is_obstacle_reported = problems.report(obstacle);
+            let second = LastSecond { obstacle: Some(obstacle), is_obstacle_reported, ..LastSecond::default() };
+            for _ in 0..3 {
+                let mut trends = status.trends.lock();
+                *trends = trends.next(&status.metrics, &second);
+            }
+            assert_eq!(status.problems().trouble().is_some_and(|text| text.contains(words)), expected, "{obstacle:?}");
+        }
+    }
+}
+
+#[test]
 fn a_missing_leader_is_a_problem_after_ten_seconds_with_a_majority() {
     let status = node();
     let pass = |seconds: u32, second: &LastSecond| {
@@ -115,6 +136,18 @@ fn a_problem_that_comes_and_goes_is_logged_once() {
     }
     assert_eq!(lines(Problems::default()), 1);
     assert_eq!(lines(only("index", Warning)), 1);
+}
+
+#[test]
+fn four_changes_of_the_leader_are_a_notice_for_fifteen_minutes() {
+    let status = node();
+    let pass = |term| {
+        status.position.publish(Arc::new(Position { term, ..Position::default() }));
+        status.advance_trends(&Problems::default());
+        status.problems().urgency("elections")
+    };
+    assert_eq!([1, 2, 3, 9, 10].map(pass), [None, None, None, None, Some(Urgency::Notice)]);
+    assert_eq!((0..900).filter_map(|_| pass(10)).count(), 896);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use crate::raft::EntryId;
 use crate::replica::event::ClientBatch;
-use crate::replica::hold::{HeldBatch, RefusalReason, WriteRefusal};
+use crate::replica::hold::{HeldBatch, Obstacle, RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause, Outcome};
 use crate::replica::time::{HANDOVER, TIME_UNKNOWN};
 use crate::replica::waiting::PendingRequests;
@@ -51,6 +51,11 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    /// Returns the cause of the latest lasting refusal since the last call.
+    pub(crate) fn take_obstacle(&mut self) -> Option<Obstacle> {
+        self.held.last_obstacle.take()
+    }
+
     /// Refuses the held batches whose deadline has passed.
     pub(crate) fn expire_held(&mut self) {
         for HeldBatch { batch, refusal, .. } in self.held.take_expired(self.uptime(), self.grace.timeouts) {
@@ -88,6 +93,9 @@ impl<C: Clone> Replica<C> {
     }
 
     fn refuse(&mut self, batch: &ClientBatch<C>, refusal: WriteRefusal, with_barrier: bool) {
+        if let RefusalReason::Persistent(obstacle) = refusal.reason {
+            self.held.last_obstacle = Some(obstacle);
+        }
         if let Some(counter) = refusal.counter {
             counter(&self.metrics).increment();
         }
@@ -107,7 +115,7 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::OtherTerm, Busy::new(Cause::Leader, OTHER_TERM)));
         }
         if !batch.rights.hold(self.applier.users(), |key| self.applier.user_version(key)) {
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Load, PERMISSIONS_CHANGED)));
+            return Err(WriteRefusal::new(RefusalReason::Outdated, Busy::new(Cause::Load, PERMISSIONS_CHANGED)));
         }
         self.check_read_only(&batch.records)?;
         // A bound record is validated against the keys of the pending entries, and those of a large one are unknown.
@@ -116,7 +124,7 @@ impl<C: Clone> Replica<C> {
         }
         self.await_merges(&batch.records)?;
         let clock =
-            self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
+            self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Outdated, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.map_or(0, |clock| clock.encode().len()))
             .map_err(|refusal| self.await_eviction(refusal))?;
         self.fences.refuse(batch, &mut self.actions.replies);
@@ -128,7 +136,7 @@ impl<C: Clone> Replica<C> {
             return Ok(());
         }
         let Some(EntryId { term, index }) = self.node.propose(clocks + writes) else {
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Leader, HANDOVER))
+            return Err(WriteRefusal::new(RefusalReason::Outdated, Busy::new(Cause::Leader, HANDOVER))
                 .counted(|all| &all.busy_no_leader));
         };
         self.charge_removals(&batch.records);

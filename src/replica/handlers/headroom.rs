@@ -2,7 +2,7 @@
 
 use crate::replica::Replica;
 use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
-use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::hold::{Obstacle, RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
 use crate::replica::space::{DiskLevel, Space};
 use crate::replica::surroundings::Surroundings;
@@ -77,16 +77,17 @@ impl<C: Clone> Replica<C> {
 
     /// Checks that these client records take no space that is kept for others.
     pub(super) fn check_headroom(&self, records: &[u8]) -> Result<(), WriteRefusal> {
-        let refusal = |cause, text| WriteRefusal::new(RefusalReason::Persistent, Busy::new(cause, text));
+        let refusal =
+            |obstacle, cause, text| WriteRefusal::new(RefusalReason::Persistent(obstacle), Busy::new(cause, text));
         let space = self.space();
         if exceeds_index_share(&space, records) {
-            return Err(refusal(Cause::Index, INDEX_FULL).counted(|all| &all.busy_index));
+            return Err(refusal(Obstacle::Index, Cause::Index, INDEX_FULL).counted(|all| &all.busy_index));
         }
         if self.exceeds_disk_share(&space, records) {
-            return Err(refusal(Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
+            return Err(refusal(Obstacle::Disk, Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
         }
         if changes_too_many_keys(&space, records) {
-            return Err(refusal(Cause::Disk, TOO_MANY_KEYS).counted(|all| &all.busy_room));
+            return Err(refusal(Obstacle::Disk, Cause::Disk, TOO_MANY_KEYS).counted(|all| &all.busy_room));
         }
         self.pace_removals(records)
     }

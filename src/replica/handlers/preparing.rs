@@ -2,7 +2,7 @@
 
 use crate::raft::PeerProgress;
 use crate::replica::Replica;
-use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::hold::{Obstacle, RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
 use crate::replica::preparing::TOO_MANY_DELETES;
 use crate::storage::files::record::longest;
@@ -19,7 +19,8 @@ const TOO_FEW_NODES: &str = "too few nodes have free space and a working disk; s
                              and try again later";
 
 fn refusal(is_passing: bool, busy: Busy) -> WriteRefusal {
-    WriteRefusal::new(if is_passing { RefusalReason::Backlog } else { RefusalReason::Persistent }, busy)
+    let obstacle = if busy.cause == Cause::Majority { Obstacle::Majority } else { Obstacle::Disk };
+    WriteRefusal::new(if is_passing { RefusalReason::Backlog } else { RefusalReason::Persistent(obstacle) }, busy)
 }
 
 impl<C: Clone> Replica<C> {

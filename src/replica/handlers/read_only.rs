@@ -2,7 +2,7 @@
 //! turns the setting on, the leader proposes no change of a client to keys, leases or functions.
 
 use crate::replica::Replica;
-use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::hold::{Obstacle, RefusalReason, WriteRefusal};
 use crate::replica::outcome::Busy;
 use crate::storage::files::record::{self, Op, Operation};
 use crate::storage::files::reserved::{LEASES, LIBRARIES, split_database};
@@ -17,7 +17,7 @@ impl<C: Clone> Replica<C> {
         let of_clients = record::split(records).filter(|record| !is_upkeep(record));
         let mut ops = of_clients.flat_map(|record| record::ops(record::view(record).0.payload)).flatten();
         if ops.any(|op| self.changes_data(&op)) {
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::read_only()));
+            return Err(WriteRefusal::new(RefusalReason::Persistent(Obstacle::ReadOnly), Busy::read_only()));
         }
         Ok(())
     }

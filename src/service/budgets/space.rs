@@ -1,7 +1,9 @@
 //! The state of space, as the Raft thread publishes it to the request path.
 
+use crate::replica::hold::Obstacle;
 use crate::replica::space::SpaceRules;
 use crate::service::budgets::senders::Senders;
+use parking_lot::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 
@@ -21,6 +23,8 @@ pub(crate) struct PublishedSpace {
     /// How many keys this node has evicted as the leader.
     pub(crate) evicted_keys: AtomicU64,
     pub(crate) is_cache_crowded_out: AtomicBool,
+    /// The cause of the latest lasting refusal, until the checks for problems take it.
+    pub(crate) last_obstacle: Mutex<Option<Obstacle>>,
 }
 
 impl PublishedSpace {
