@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `absences` | nodes miss the retained log, on disks that cannot hold their data twice |
 //! | `corruption` | bit rot, misdirected and lost writes, wiped and rolled-back disks, and which peers can detect them |
+//! | `frozen` | faults stay in place, and as many voters die as the margin allows |
 //! | `full` | all disks are full while leaders die |
 //! | `scarce` | a backlog fills the disks or the index, and is deleted again |
 
 pub(crate) mod absences;
 pub(crate) mod corruption;
+pub(crate) mod frozen;
 pub(crate) mod full;
 pub(crate) mod scarce;
 

@@ -30,6 +30,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
 use crate::simulation::faults::absences::endure_absence;
+use crate::simulation::faults::frozen::spend_margin;
 use crate::simulation::faults::full::endure_full_disks;
 use crate::simulation::faults::scarce::{endure_backlog, expect_producer, outlast_absent_voters};
 use crate::simulation::oracles::time::all_have_expired;
@@ -118,6 +119,11 @@ fn capture_panics() {
 
 fn play(world: &mut World) -> RunReport {
     world.run_until(world.plan.time);
+    if world.plan.freezes_faults {
+        spend_margin(world);
+        let (counts, trace) = (world.counts.clone(), world.trace.0);
+        return RunReport { counts, trace, served_after: 0, agreed_after: 0, committed: world.oracle.commit() };
+    }
     let isolated = choose_isolated(world);
     world.heal(|node| isolated >> node & 1 == 1);
     outlast_absent_voters(world, isolated);

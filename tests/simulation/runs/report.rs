@@ -126,6 +126,14 @@ impl SwarmProgress {
         counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
 
+    pub(crate) fn missing_margins(&self) -> Vec<&'static str> {
+        let counted = [
+            ("faults that leave no margin", self.counts.margins_withheld),
+            ("margins beside an impaired voter", self.counts.margins_spent_despite_faults),
+        ];
+        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
+    }
+
     pub(crate) fn missing_shortages(&self) -> Vec<&'static str> {
         let counted = [
             ("refusals in the headroom", self.counts.refused_for_headroom),

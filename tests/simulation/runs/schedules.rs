@@ -22,7 +22,7 @@ pub(super) fn calm_plan() -> Plan {
 }
 
 /// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
-pub(super) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
+pub(crate) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
     let mut plan = calm_plan();
     change(&mut plan);
     let mut world = World::new(plan);

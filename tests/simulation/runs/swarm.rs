@@ -14,8 +14,9 @@ const SEEDS: u64 = 80;
 const SEEDS_WITH_CHANGES: u64 = 200;
 /// The number of seeds with read leases, usually and with `APEXKV_THOROUGH=1`.
 const SEEDS_WITH_READ_LEASES: (u64, u64) = (30, 200);
-/// The same for seeds with pipelines, with large entries, with wrong wall clocks, and with scarce space.
+/// The same for seeds with pipelines, frozen faults, large entries, wrong wall clocks, and scarce space.
 const SEEDS_WITH_PIPELINES: (u64, u64) = (12, 200);
+const SEEDS_WITH_FROZEN_FAULTS: (u64, u64) = (20, 200);
 const SEEDS_WITH_LARGE_ENTRIES: (u64, u64) = (12, 200);
 const SEEDS_WITH_WALL_CLOCKS: (u64, u64) = (30, 500);
 const SEEDS_WITH_SCARCE_SPACE: (u64, u64) = (12, 200);
@@ -30,6 +31,7 @@ const NO_PANIC: &str = "no thread panics while it holds the lock";
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
         _ if plan.has_absences() => "no_absence",
+        Plan { freezes_faults: true, .. } => "no_margin",
         Plan { scarcity: Some(_), .. } => "no_shortage",
         Plan { wrong_wall_clocks: Some(_), .. } => "no_wall_clock",
         Plan { large_above: Some(_), .. } => "no_large_entry",
@@ -94,6 +96,13 @@ fn no_read_lease_violates_anything() {
 fn no_pipeline_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_PIPELINES;
     try_seeds(rounds(usual, thorough), Plan::with_pipelines, usual, |_| Vec::new());
+}
+
+/// Faults never end, and as many voters die as any node says may fail.
+#[test]
+fn no_margin_promises_too_much() {
+    let (usual, thorough) = SEEDS_WITH_FROZEN_FAULTS;
+    try_seeds(rounds(usual, thorough), Plan::with_frozen_faults, usual, SwarmProgress::missing_margins);
 }
 
 /// Entries are applied in tiny parts, and the power fails between them.

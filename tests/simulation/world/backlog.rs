@@ -10,7 +10,6 @@ use apexkv::storage::files::feature::Feature;
 use apexkv::storage::files::record::{Operation, encode_operation};
 
 use crate::simulation::oracles::queues::DATABASE;
-use crate::simulation::plan::ScarcityPlan;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::requests::{Message, Recipient, call_in};
 use crate::simulation::world::{SimEvent, World};
@@ -57,10 +56,12 @@ impl World {
         self.schedule(self.now + pause, SimEvent::Backlog);
         let Some(node) = self.leader().filter(|leader| self.members[*leader].paused_until <= self.now) else { return };
         match self.backlog.mode {
-            BacklogMode::Producing | BacklogMode::Overwriting(_) => self.produce(node, plan, false),
+            BacklogMode::Producing | BacklogMode::Overwriting(_) => {
+                self.produce(node, plan.key_bytes, plan.value_bytes, false)
+            }
             BacklogMode::Caching => {
                 self.keep_evicting(node, CACHE.as_bytes());
-                self.produce(node, plan, true);
+                self.produce(node, plan.key_bytes, plan.value_bytes, true);
             }
             BacklogMode::Consuming => self.consume(node, 8),
             BacklogMode::Mixed if self.quiet => {}
@@ -71,7 +72,7 @@ impl World {
                 12..24 => self.send_list_command(node, &[b"RPUSH", LIST, &[1; 100], &[2; 100]]),
                 _ => {
                     let is_cached = self.plan.evicts && self.random.per_mille(800);
-                    self.produce(node, plan, is_cached);
+                    self.produce(node, plan.key_bytes, plan.value_bytes, is_cached);
                 }
             },
         }
@@ -82,7 +83,7 @@ impl World {
     }
 
     /// Writes a new job, or a new cache entry.
-    fn produce(&mut self, node: usize, plan: ScarcityPlan, is_cached: bool) {
+    pub(crate) fn produce(&mut self, node: usize, key_bytes: usize, value_bytes: (u64, u64), is_cached: bool) {
         let process = self.members[node].running();
         if process.replica().node().last().index > process.store.applied() + UNAPPLIED_MAX {
             return;
@@ -90,8 +91,7 @@ impl World {
         let Some(permit) = process.traffic.enter(true) else { return };
         self.backlog.sent += 1;
         let slot = self.backlog.sent;
-        let name =
-            |number| format!("{}{number:0>width$}", if is_cached { CACHE } else { JOBS }, width = plan.key_bytes);
+        let name = |number| format!("{}{number:0>key_bytes$}", if is_cached { CACHE } else { JOBS });
         let key = match self.backlog.mode {
             BacklogMode::Overwriting(keys) if process.store.lookup(name(slot % keys).as_bytes()).is_none() => {
                 name(slot % keys)
@@ -100,7 +100,7 @@ impl World {
             _ => name(slot),
         };
         let key = key.as_bytes();
-        let value = &vec![7; self.random.between(plan.value_bytes) as usize];
+        let value = &vec![7; self.random.between(value_bytes) as usize];
         let mut batch = ClientBatch::writes(PRODUCER, [slot], Vec::new(), 1_000, Permissions::Root);
         if is_cached {
             let sample = self.sample(node);

@@ -69,7 +69,7 @@ impl World {
         if self.plan.has_follower_reads {
             self.schedule_read_step(node, 0, ReadStep::Read);
         }
-        if self.plan.drains || self.plan.scarcity.is_some() {
+        if self.plan.drains || self.plan.scarcity.is_some() || self.plan.freezes_faults {
             self.schedule_on(node, self.now, ProcessEvent::Vitals);
         }
         if rolled_back {

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use apexkv::admin::links::AgedStats;
+use apexkv::admin::margin::LeaderProgress;
 use apexkv::raft::NodeId;
 use apexkv::replica::headroom::DiskSpace;
 use apexkv::replica::resources::{ClusterResources, DiskRoom, VoterResources};
@@ -22,12 +24,15 @@ pub(super) struct Stats {
     resources: VoterResources,
     pub(super) departing: Vec<NodeId>,
     pub(super) has_drained: bool,
+    pub(super) health: Option<AgedStats>,
 }
 
 #[derive(Default)]
 pub(super) struct NodeVitals {
     pub(super) heard: BTreeMap<NodeId, Stats>,
     disk_room: DiskRoom,
+    pub(super) own_health: Option<AgedStats>,
+    pub(super) leader_progress: LeaderProgress,
 }
 
 impl World {
@@ -36,8 +41,11 @@ impl World {
         self.schedule_on(node, self.now + pause, ProcessEvent::Vitals);
         self.follow_drain(node);
         let resources = self.measure(node);
+        if self.plan.freezes_faults {
+            self.sample_health(node);
+        }
         self.send_stats(node, resources);
-        if self.plan.scarcity.is_some() {
+        if self.plan.scarcity.is_some() || self.plan.freezes_faults {
             self.publish_resources(node, resources);
         }
     }
@@ -63,7 +71,8 @@ impl World {
         let process = self.members[node].running();
         let departing = process.drain.departures.lock().clone();
         let has_drained = process.shared.drain.phase() == DrainPhase::Drained;
-        let stats = Stats { sent_at: self.now, resources, departing, has_drained };
+        let stats =
+            Stats { sent_at: self.now, resources, departing, has_drained, health: process.vitals.own_health.clone() };
         for peer in 0..self.members.len() {
             if !self.is_blocked(node, peer)
                 && let Some(process) = &mut self.members[peer].process
@@ -75,6 +84,7 @@ impl World {
     }
 
     fn publish_resources(&mut self, node: usize, own: VoterResources) {
+        let unheard = VoterResources::unheard(Duration::from_micros(self.members[node].local(self.now)));
         let process = self.members[node].running_mut();
         let aged =
             |stats: &Stats| VoterResources { age: Duration::from_micros(self.now - stats.sent_at), ..stats.resources };
@@ -83,7 +93,7 @@ impl World {
             if *voter == number_of(node) {
                 cluster.own = Some(own);
             } else {
-                cluster.peers.push(process.vitals.heard.get(voter).map(aged).unwrap_or_default());
+                cluster.peers.push(process.vitals.heard.get(voter).map(aged).unwrap_or(unheard));
             }
         }
         process.vitals.disk_room.sample(&cluster);
