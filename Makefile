@@ -63,6 +63,7 @@ help-all:
 	@echo '  eviction-test      overfill memory and disks with a cache, beside queues and locks; needs root, npm and Ruby'
 	@echo '  btrfs-test         fill a btrfs disk under a node; needs root and btrfs-progs'
 	@echo '  alerts-test        test the alert rules; needs promtool'
+	@echo '  troubleshooting-test  produce each lasting failure, and look for it in status and the alerts; needs promtool'
 	@echo '  bless              record the transcripts of the Raft scripts and the valid fuzz inputs again; read the diff before you commit'
 	@echo
 	@echo 'Inject faults:'
@@ -74,7 +75,7 @@ help-all:
 	@echo '                     with CHANGES=1 machines also come, go and are replaced'
 	@echo '                     with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
 	@echo '                     with LARGE=1 entries are applied in tiny parts, with SCARCE=1 disks and the index are small'
-	@echo '                     with IMAGES=1 all disks return to images from different moments'
+	@echo '                     KIND=no_absence, no_margin, images, clones, tied_clocks or scans: see docs/contributing/testing.md'
 	@echo '  model              visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo '  fuzz               fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), with AddressSanitizer; TARGET=all takes one after another'
 	@echo '  bugbank            inject known bugs and show which test catches each'
@@ -196,9 +197,10 @@ bless: cargo
 	APEXKV_BLESS=1 $(CARGO) test --test raft scripts
 	APEXKV_BLESS=1 $(CARGO) test --lib --test fuzz valid_inputs
 
+sim: KIND = $(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,$(if $(SCARCE),no_shortage,no_seed)))))
 sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
-	simulation::runs::$(if $(IMAGES),images,swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,$(if $(SCARCE),no_shortage,no_seed)))))) -- --nocapture
+	$(if $(filter no_%,$(KIND)),swarm,runs)::$(KIND) -- --nocapture
 
 cluster: build
 	@$(BIN)/apexkv-chaos cluster $(ARGS)
@@ -388,6 +390,12 @@ recipes-test: $(if $(NEW),,build)
 alerts-test:
 	promtool check rules src/deploy/alerts.yaml
 	promtool test rules tests/external/deploy/alerts.yaml
+
+.PHONY: troubleshooting-test
+troubleshooting-test:
+	$(if $(NEW),,$(CARGO) build --workspace --bins)
+	@PYTHONPATH=tests/bench unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
+	python3 -B tests/external/troubleshooting/troubleshooting.py --bin $(or $(NEW),$(BUILD)/debug) --scratch-in $(SCRATCH) $(ARGS)
 
 lua-test:
 	$(USE_REDIS) tests/client_port/record_lua.py $(ARGS)
