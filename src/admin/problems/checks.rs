@@ -201,9 +201,10 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
-    // A node with a full disk or a fork learns of no commits even under a good leader.
-    let awaits_commit =
-        node.position.commit == node.trends.commit && node.position.no_room.is_none() && node.fork.is_none();
+    let needs_snapshot = node.position.floor.term > 0 || snapshot_shortage(node).is_some();
+    // Such a node learns of no commits even under a good leader.
+    let takes_no_entries = node.position.no_room.is_some() || node.fork.is_some() || needs_snapshot;
+    let awaits_commit = node.position.commit == node.trends.commit && !takes_no_entries;
     if awaits_commit && node.trends.fruitless_terms >= FRUITLESS_TERMS {
         let text = "Elections keep repeating, and no leader lasts long enough to commit. Check the links and disks \
                     with `apexkv doctor`; if they are slow, raise --election-timeout on all nodes.";
@@ -233,11 +234,8 @@ pub(super) fn link(node: &Observed<'_>) -> Diagnosis {
 
 pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
     let peers = node.member.map(|member| member.peers);
-    // Another leader may have had the snapshot's entries in its log.
-    if let Some(shortage) = peers.and_then(Peers::snapshot_shortage)
-        && node.position.commit < shortage.snapshot.last.index
-    {
-        return Some((Warning, describe_shortage(&shortage.cause)));
+    if let Some(cause) = snapshot_shortage(node) {
+        return Some((Warning, describe_shortage(&cause)));
     }
     if has_dropped_files(node) {
         let text = "It has dropped its obsolete files to make room for the leader's snapshot. Keep the other nodes \
@@ -256,6 +254,12 @@ pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
         format!("It does not keep up with the cluster, and is at entry {}. {remedy}", node.position.applied)
     };
     Some((Warning, text))
+}
+
+fn snapshot_shortage(node: &Observed<'_>) -> Option<NoRoom> {
+    let shortage = node.member?.peers.snapshot_shortage()?;
+    // Another leader may have had the snapshot's entries in its log.
+    (node.position.commit < shortage.snapshot.last.index).then_some(shortage.cause)
 }
 
 fn describe_shortage(cause: &NoRoom) -> String {
