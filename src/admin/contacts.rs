@@ -61,7 +61,7 @@ impl<'a> Contacts<'a> {
             Err(if is_being_replaced(position, node) { Impairment::Replaced } else { Impairment::Disconnected })
         } else if let Some(heard) = &heard {
             let target = position.leader.map(|_| progress.target_index(self.uptime.saturating_sub(heard.age)));
-            voter_health(&heard.stats, &heard.extras, position.term, target)
+            voter_health(&heard.stats, position.term, target)
         } else {
             Err(Impairment::Silent)
         };

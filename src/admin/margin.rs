@@ -4,7 +4,7 @@
 //! The voters that count are the largest set of healthy voters that are all linked with each other. Whichever voters
 //! fail, the rest of that set can elect a leader and commit, as long as the rest is a majority.
 
-use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
+use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::{NodeId, quorum};
 use crate::service::cluster::topology::DOWN_AFTER;
 use std::collections::VecDeque;
@@ -12,8 +12,6 @@ use std::time::Duration;
 
 /// A voter may trail the leader for as long as a voter may be silent.
 const LAG_MAX: Duration = DOWN_AFTER;
-/// This problem is critical from the start of the headroom on. The stats of 0.4.0 list it too.
-pub(crate) const DISK: &str = "disk";
 
 /// Why a voter does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,12 +50,7 @@ impl Impairment {
 
 /// Determines whether a voter with these stats can be relied on for the quorum. The voter must have applied
 /// `target_index`, which is `None` if no leader has set a target.
-pub(crate) fn voter_health(
-    stats: &NodeStats,
-    extras: &StatsExtras,
-    term: u64,
-    target_index: Option<u64>,
-) -> Result<(), Impairment> {
+pub(crate) fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> Result<(), Impairment> {
     if stats.short_of_room {
         return Err(Impairment::FullDisk);
     }
@@ -66,10 +59,6 @@ pub(crate) fn voter_health(
     }
     if !stats.live {
         return Err(Impairment::Stalled);
-    }
-    // A majority that needs a disk in its headroom refuses plain writes.
-    if extras.critical.iter().flatten().any(|cause| cause == DISK) {
-        return Err(Impairment::FullDisk);
     }
     if stats.term != term {
         return Err(Impairment::OtherTerm { term: stats.term, expected: term });

@@ -76,17 +76,13 @@ impl Survey {
         }
         let report = |node| {
             let (health, links) = if node == peers.own() {
-                let extras = peers.stats_of_member(node).map(|heard| heard.extras).unwrap_or_default();
-                (voter_health(own, &extras, position.term, self.target_index), Some(linked_members(peers, &position)))
+                (voter_health(own, position.term, self.target_index), Some(linked_members(peers, &position)))
             } else if !peers.alive(node) {
                 (Err(Impairment::Disconnected), None)
             } else if let Some(heard) = fresh(node)
                 && !is_silent(&position, node)
             {
-                (
-                    voter_health(&heard.stats, &heard.extras, position.term, self.target_index),
-                    heard.extras.links.clone(),
-                )
+                (voter_health(&heard.stats, position.term, self.target_index), heard.extras.links.clone())
             } else {
                 (Err(Impairment::Silent), None)
             };

@@ -3,19 +3,16 @@
 //! A write needs the disks of a majority only. But a follower cannot refuse an entry for lack of memory, so the leader
 //! takes only the keys and entries that every voter can hold.
 
-use crate::raft::quorum;
 use crate::replica::headroom::DiskSpace;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A voter's memory counts through its restart. A voter that stays away no longer limits the others.
 const MEMORY_STALE_AFTER: Duration = Duration::from_secs(60);
-/// A voter that has missed several reports takes no part in commits, so its free space helps nobody.
-const DISK_STALE_AFTER: Duration = Duration::from_secs(3);
 /// The room on the disks is the largest of so many samples. Unfinished and discarded files lower a sample.
 const ROOM_SAMPLES: usize = 30;
 
-/// The last report of a voter.
+/// The last report of a voter. The default stands for a voter that has not reported.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct VoterResources {
     pub(crate) age: Duration,
@@ -27,11 +24,6 @@ pub(crate) struct VoterResources {
 }
 
 impl VoterResources {
-    /// Stands for a voter that has not reported since this node's start.
-    pub(crate) fn unheard(uptime: Duration) -> VoterResources {
-        VoterResources { age: uptime, ..VoterResources::default() }
-    }
-
     fn disk_without_files(&self) -> DiskSpace {
         if self.file_bytes == 0 {
             return DiskSpace::UNKNOWN;
@@ -52,19 +44,7 @@ pub(crate) struct ClusterResources {
 impl ClusterResources {
     /// See [`DiskSpace::of_majority`].
     pub(crate) fn majority_disk(&self) -> DiskSpace {
-        self.majority_by(|voter| voter.disk)
-    }
-
-    /// Absent voters count as full. Without a majority of recent reports, no disk is to blame for refusals.
-    fn majority_by(&self, measure: fn(&VoterResources) -> DiskSpace) -> DiskSpace {
-        let all = self.voters().count();
-        let present = self.voters().filter(|voter| voter.age < DISK_STALE_AFTER);
-        let mut disks: Vec<DiskSpace> = present.map(measure).collect();
-        if disks.len() < quorum::majority(all) {
-            return DiskSpace::of_majority(self.voters().map(measure).collect());
-        }
-        disks.resize(all, DiskSpace { free: 0, size: 0 });
-        DiskSpace::of_majority(disks)
+        DiskSpace::of_majority(self.voters().map(|voter| voter.disk).collect())
     }
 
     /// The least memory among the other voters.
@@ -95,7 +75,7 @@ pub(crate) struct DiskRoom {
 
 impl DiskRoom {
     pub(crate) fn sample(&mut self, cluster: &ClusterResources) {
-        let majority = cluster.majority_by(VoterResources::disk_without_files);
+        let majority = DiskSpace::of_majority(cluster.voters().map(VoterResources::disk_without_files).collect());
         if majority != DiskSpace::UNKNOWN {
             self.samples.truncate(ROOM_SAMPLES - 1);
             self.samples.push_front(majority.free);

@@ -200,7 +200,7 @@ impl Vitals {
             } else {
                 let heard = peers.stats_of(voter.number);
                 let resources = heard.map(|heard| resources_in(&heard.stats, &heard.extras, heard.at.elapsed()));
-                cluster.peers.push(resources.unwrap_or_else(|| VoterResources::unheard(self.status.started.elapsed())));
+                cluster.peers.push(resources.unwrap_or_default());
             }
         }
         cluster

@@ -4,18 +4,17 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 #[test]
 fn a_voter_counts_only_if_it_is_ready_has_disk_space_and_has_caught_up() {
-    let extras = StatsExtras::default();
     let good = NodeStats { live: true, ready: true, term: 4, applied: 100, ..NodeStats::default() };
-    assert_eq!(voter_health(&good, &extras, 4, Some(100)), Ok(()));
-    assert_eq!(voter_health(&good, &extras, 4, Some(101)), Err(Impairment::Behind { applied: 100, target: 101 }));
-    assert_eq!(voter_health(&good, &extras, 5, Some(100)), Err(Impairment::OtherTerm { term: 4, expected: 5 }));
-    assert_eq!(voter_health(&good, &extras, 4, None), Err(Impairment::NoTarget));
+    assert_eq!(voter_health(&good, 4, Some(100)), Ok(()));
+    assert_eq!(voter_health(&good, 4, Some(101)), Err(Impairment::Behind { applied: 100, target: 101 }));
+    assert_eq!(voter_health(&good, 5, Some(100)), Err(Impairment::OtherTerm { term: 4, expected: 5 }));
+    assert_eq!(voter_health(&good, 4, None), Err(Impairment::NoTarget));
     for (stats, impairment) in [
         (NodeStats { live: false, ..good.clone() }, Impairment::Stalled),
         (NodeStats { ready: false, ..good.clone() }, Impairment::Unready),
         (NodeStats { short_of_room: true, ..good }, Impairment::FullDisk),
     ] {
-        assert_eq!(voter_health(&stats, &extras, 4, Some(100)), Err(impairment));
+        assert_eq!(voter_health(&stats, 4, Some(100)), Err(impairment));
     }
 }
 

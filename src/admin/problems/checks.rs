@@ -433,8 +433,7 @@ fn describe_obstacle(obstacle: Obstacle) -> &'static str {
         }
         Obstacle::Index => "It refuses writes, because the index of keys keeps filling up. Delete keys, or add memory.",
         Obstacle::Disk => {
-            "It refuses writes, because too few running voters have disk space for them. Delete keys, enlarge the \
-             disks, or start a voter that is down."
+            "It refuses writes, because too few voters have disk space for them. Delete keys, or enlarge the disks."
         }
         Obstacle::Majority => {
             "It refuses writes, because too few nodes have free space and a working disk. Fix the disks of the others."

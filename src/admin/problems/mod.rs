@@ -12,7 +12,7 @@ pub(super) mod checks;
 pub(crate) mod journal;
 pub(super) mod trends;
 
-use crate::admin::margin::{DISK, Impairment};
+use crate::admin::margin::Impairment;
 use crate::replica::hold::Obstacle;
 use checks::{Diagnosis, Observed, Urgency};
 use serde_json::{Value, json};
@@ -31,6 +31,7 @@ const STARTUP: &str = "startup";
 const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
 const CORRUPTION: &str = "corruption";
+const DISK: &str = "disk";
 const DIVERGENCE: &str = "divergence";
 const INDEX: &str = "index";
 const DISK_STALL: &str = "disk_stall";

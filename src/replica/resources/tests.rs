@@ -13,19 +13,6 @@ fn the_disk_of_a_learner_does_not_count() {
 }
 
 #[test]
-fn the_disk_of_an_absent_voter_does_not_count() {
-    for absent in [VoterResources { age: DISK_STALE_AFTER, ..voter(500, 1) }, VoterResources::unheard(DISK_STALE_AFTER)]
-    {
-        let mut cluster = ClusterResources { own: Some(voter(400, 1)), peers: vec![voter(100, 1), absent] };
-        let mut room = DiskRoom::default();
-        room.sample(&cluster);
-        assert_eq!((cluster.majority_disk().free, room.bytes()), (100, Some(101)));
-        cluster.peers[0].age = DISK_STALE_AFTER;
-        assert_eq!(cluster.majority_disk().free, 400, "a lost majority is no full disk");
-    }
-}
-
-#[test]
 fn the_smallest_peer_limits_the_memory_until_it_has_been_away_for_a_minute() {
     let with_memory =
         |bytes| VoterResources { memory_bytes: Some(bytes), index_capacity: Some(bytes / 2), ..voter(1, 1) };

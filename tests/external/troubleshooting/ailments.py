@@ -5,6 +5,7 @@ import struct
 import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from ailing import MIB, AilingCluster
 from processes import HOST, Failure, Process, output
@@ -61,20 +62,13 @@ def full_disk(cluster: AilingCluster) -> None:
     cluster.load = lambda: cluster.attempt(0, ["RPUSH", "jobs", bytes(MIB // 2)])
 
 
-@ailment("disk", "none may fail.*does not count: it has a full disk.*kept for deletes", "NoFurtherNodeMayFail", nodes=3)
-def follower_in_headroom(cluster: AilingCluster) -> None:
-    node = cluster.follower()
-    cluster.leave_free(node, 2)
-    cluster.restart(node)
-
-
-@ailment("overload", "too few running voters have disk space", "RefusesRequests", nodes=3)
-def follower_in_headroom_beside_dead_voter(cluster: AilingCluster) -> None:
+@ailment("overload", "too few voters have disk space", "RefusesRequests", nodes=3)
+def followers_in_headroom(cluster: AilingCluster) -> None:
     leader = cluster.leader()
-    other = 3 - leader - cluster.follower()
-    follower_in_headroom(cluster)
-    cluster.scratch.wait_for("the follower", lambda: cluster.fetch(cluster.follower(), "/readyz"))
-    cluster.nodes[other].kill()
+    for node in {0, 1, 2} - {leader}:
+        cluster.leave_free(node, 2)
+        cluster.restart(node)
+        cluster.scratch.wait_for("the follower", partial(cluster.fetch, node, "/readyz"))
     cluster.load = lambda: cluster.attempt(leader, ["SET", "key", "value"])
 
 

@@ -63,7 +63,7 @@ fn kill_spare_voters(world: &mut World, first: Option<usize>) {
         world.members[victim].gone = true;
         victims.push(victim);
     }
-    // Until their stats are stale, the disks of the victims hide a shortage.
+    // The write must also succeed once the stats of the victims are stale.
     world.run_until(world.now + SETTLING_TIME);
     let has_written = write_within(world, WRITE_TIMEOUT);
     assert!(has_written, "{witness} reports {margin:?}, but no write commits without {victims:?}: {}", describe(world));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use apexkv::admin::contacts::Contacts;
 use apexkv::admin::health::health_at;
 use apexkv::admin::links::{AgedStats, PeerView, linked_members};
-use apexkv::admin::margin::{DISK, Margin};
+use apexkv::admin::margin::Margin;
 use apexkv::peers::wire::handshake::LinkClass;
 use apexkv::peers::wire::node_stats::StatsExtras;
 use apexkv::raft::NodeId;
@@ -50,11 +50,7 @@ impl World {
         let peers = SimulatedPeers { process, now: self.now };
         let position = process.position.latest();
         let stats = health_at(&position, Some(Duration::ZERO), position.leader.is_some());
-        let extras = StatsExtras {
-            links: Some(linked_members(&peers, &position)),
-            critical: process.replica().space().own.is_in_headroom().then(|| vec![DISK.to_owned()]),
-            ..StatsExtras::default()
-        };
+        let extras = StatsExtras { links: Some(linked_members(&peers, &position)), ..StatsExtras::default() };
         let of_leader = position.leader.and_then(|leader| peers.latest_stats(leader));
         let vitals = &mut self.members[node].running_mut().vitals;
         vitals.own_health = Some(AgedStats { age: Duration::ZERO, stats: Arc::new(stats), extras: Arc::new(extras) });

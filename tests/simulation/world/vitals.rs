@@ -84,7 +84,6 @@ impl World {
     }
 
     fn publish_resources(&mut self, node: usize, own: VoterResources) {
-        let unheard = VoterResources::unheard(Duration::from_micros(self.members[node].local(self.now)));
         let process = self.members[node].running_mut();
         let aged =
             |stats: &Stats| VoterResources { age: Duration::from_micros(self.now - stats.sent_at), ..stats.resources };
@@ -93,7 +92,7 @@ impl World {
             if *voter == number_of(node) {
                 cluster.own = Some(own);
             } else {
-                cluster.peers.push(process.vitals.heard.get(voter).map(aged).unwrap_or(unheard));
+                cluster.peers.push(process.vitals.heard.get(voter).map(aged).unwrap_or_default());
             }
         }
         process.vitals.disk_room.sample(&cluster);
