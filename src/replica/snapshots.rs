@@ -96,7 +96,7 @@ pub(super) struct MergesAhead {
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     pub(super) transfers: BTreeMap<NodeId, SnapshotTransfer>,
-    pub(super) merges_ahead: Option<MergesAhead>,
+    pub(super) merges_ahead: BTreeMap<NodeId, MergesAhead>,
     /// Waits until all other work has finished. The term is that of the snapshot's sender.
     pub(super) pending: Option<(PendingInstall, u64)>,
     /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.

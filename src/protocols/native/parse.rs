@@ -225,7 +225,7 @@ fn parse_content<'a>(
         Command::Ping => FrameContent::Action(Action::Done(Reply::bytes(value))),
         Command::Status => {
             let cluster = context.cluster;
-            let is_user = context.caller.permissions().include(Need::User);
+            let is_user = context.caller.permissions().include(Need::User) && !context.users.is_wrongly_open();
             FrameContent::Action(Action::Done(Reply::bytes(if is_user {
                 cluster.status_json()
             } else {

@@ -234,7 +234,7 @@ impl Resp {
         let lacks = if context.is_remote {
             context.caller.is_unauthenticated()
         } else {
-            !context.caller.permissions().include(Need::User)
+            !context.caller.permissions().include(Need::User) || context.users.is_wrongly_open()
         };
         // It aborts an open transaction, which would otherwise run without this command if the user is enabled again
         // before EXEC.

@@ -17,32 +17,42 @@ impl<C: Clone> Replica<C> {
     pub(super) fn postpones_snapshot(&mut self, peer: NodeId) -> bool {
         let is_heard = self.node.contact(peer).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
         if !is_heard {
+            self.snapshots.merges_ahead.remove(&peer);
             return false;
         }
         let until = self.next_merge_deadline();
+        let begun = self.snapshots.merges_ahead.remove(&peer);
         let left = self.maintenance.file_bytes / self.log.usual_bytes();
-        let merges = self.snapshots.merges_ahead.get_or_insert(MergesAhead { left, until });
+        let mut merges = begun.unwrap_or(MergesAhead { left, until });
         if self.maintenance.merge.running {
             merges.until = until;
         }
-        if !self.merges_ahead_of_snapshot() {
-            self.snapshots.merges_ahead = None;
+        if !self.are_worthwhile(&merges) {
+            return false;
         }
-        self.snapshots.merges_ahead.is_some()
+        if begun.is_none() {
+            log::info!(target: "snapshot_begins", "compacting before a snapshot, because this disk has little free space");
+        }
+        self.snapshots.merges_ahead.insert(peer, merges);
+        true
     }
 
-    /// Whether any gain is worth a merge, because a snapshot waits. It does not wait if a commit may need its receiver.
+    /// Whether any gain is worth a merge, because a snapshot waits.
     pub(super) fn merges_ahead_of_snapshot(&self) -> bool {
-        let Some(MergesAhead { left, until }) = self.snapshots.merges_ahead else { return false };
+        self.snapshots.merges_ahead.values().any(|merges| self.are_worthwhile(merges))
+    }
+
+    /// No snapshot waits if a commit may need its receiver.
+    fn are_worthwhile(&self, merges: &MergesAhead) -> bool {
         let garbage = self.maintenance.file_bytes.saturating_sub(self.maintenance.live_bytes);
         let is_crowded = self.surroundings.own_disk.free / FREE_PER_GARBAGE < garbage;
-        is_crowded && left > 0 && self.now < until && !self.node.is_commit_stalled()
+        is_crowded && merges.left > 0 && self.now < merges.until && !self.node.is_commit_overdue()
     }
 
     /// Called when any merge begins.
     pub(super) fn count_merge_ahead(&mut self) {
         let until = self.next_merge_deadline();
-        if let Some(merges) = &mut self.snapshots.merges_ahead {
+        for merges in self.snapshots.merges_ahead.values_mut() {
             *merges = MergesAhead { left: merges.left.saturating_sub(1), until };
         }
     }

@@ -89,6 +89,11 @@ impl Users {
         is_empty && (self.has_root() || self.is_login_required_elsewhere.load(SeqCst))
     }
 
+    /// Whether all clients have [`Permissions::Open`] here only because this node awaits its records.
+    pub(crate) fn is_wrongly_open(&self) -> bool {
+        !self.has_root() && self.awaits_records()
+    }
+
     pub(crate) fn has_root(&self) -> bool {
         self.root.is_some()
     }
