@@ -8,6 +8,8 @@ pub(crate) struct HealingFindings {
     pub(crate) violations: Vec<HealingViolation>,
     /// Why a check could not be made.
     pub(crate) unproved: Option<&'static str>,
+    /// The checks that were left out, with the reasons. They do not affect the verdict.
+    pub(crate) skipped: Vec<String>,
 }
 
 #[derive(Clone, Debug)]

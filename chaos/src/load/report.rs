@@ -225,7 +225,9 @@ fn rows(
     if let Some(findings) = &evidence.survivors {
         rows.push(survivors_row(findings));
     }
-    if let Some(findings) = &evidence.healing {
+    if let Some(findings) = &evidence.healing
+        && !findings.lines.is_empty()
+    {
         rows.push(ReportRow {
             label: "Healing",
             lines: findings.lines.clone(),

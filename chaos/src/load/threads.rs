@@ -73,10 +73,12 @@ impl Evidence {
         queues.explain_anomalies(faults.chain(outages).chain(elections));
     }
 
-    /// Returns the workloads that the cluster does not support, with the reasons.
+    /// Returns the workloads and checks that were left out, with the reasons.
     pub(crate) fn skipped(&self) -> Vec<String> {
         let coordination = self.coordination.iter().flat_map(|findings| &findings.skipped);
-        coordination.chain(self.queues.iter().flat_map(|findings| &findings.skipped)).cloned().collect()
+        let queues = self.queues.iter().flat_map(|findings| &findings.skipped);
+        let healing = self.healing.iter().flat_map(|findings| &findings.skipped);
+        coordination.chain(queues).chain(healing).cloned().collect()
     }
 }
 

@@ -53,6 +53,12 @@ pub(super) fn victims(statuses: &[Option<NodeStatus>], fault: &LastingFault) -> 
     candidates.into_iter().take(margin).map(|(.., node)| node).collect()
 }
 
+/// Fails if `margin` is less than a healthy cluster of so many voters must report.
+pub(super) fn require_full_margin(margin: usize, voters: usize) -> Result<(), String> {
+    let full = (voters - 1) / 2;
+    if margin < full { Err(format!("{margin} instead of {full}")) } else { Ok(()) }
+}
+
 /// Describes each node that has not applied `target` under the current leader, or that the leader does not count, with
 /// the node's problems. `target` is `None` until there has been a leader.
 pub(super) fn laggards(statuses: &[Option<NodeStatus>], target: Option<u64>) -> Vec<String> {

@@ -14,7 +14,7 @@ use crate::load::healing::{HealingFindings, HealingViolation};
 use crate::load::session::{LoadSettings, client};
 use crate::screen::short_time;
 use crate::stop::Stop;
-use decisions::{LastingFault, laggards, victims};
+use decisions::{LastingFault, laggards, require_full_margin, victims};
 use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -62,12 +62,21 @@ pub(super) struct HealingDrill<'a> {
     stop: &'a Stop,
     /// Whether a node was seen to run a release without the two guarantees.
     has_old_node: bool,
+    /// Whether a node has failed to catch up.
+    has_stuck_node: bool,
     findings: HealingFindings,
 }
 
 impl<'a> HealingDrill<'a> {
     pub(super) fn new(scratch: &'a mut ScratchCluster, settings: &'a LoadSettings, stop: &'a Stop) -> HealingDrill<'a> {
-        HealingDrill { scratch, settings, stop, has_old_node: false, findings: HealingFindings::default() }
+        HealingDrill {
+            scratch,
+            settings,
+            stop,
+            has_old_node: false,
+            has_stuck_node: false,
+            findings: HealingFindings::default(),
+        }
     }
 
     /// Runs the checks after a run of this `duration`, and leaves no fault in place. A cluster on small disks has a
@@ -75,8 +84,11 @@ impl<'a> HealingDrill<'a> {
     pub(super) fn run(mut self, duration: Duration, ballast: Option<Ballast>) -> (HealingFindings, Result<(), Error>) {
         match self.check_all(duration, ballast) {
             Ok(()) => {}
-            Err(Halt::Interrupted) => self.findings.lines.push("further checks were skipped after Ctrl-C".to_owned()),
-            Err(Halt::Failed(error)) => return (self.findings, Err(error)),
+            Err(Halt::Interrupted) => self.skip("the remaining checks of healing: interrupted by Ctrl-C"),
+            Err(Halt::Failed(error)) => {
+                self.skip("the remaining checks of healing: the run failed");
+                return (self.findings, Err(error));
+            }
         }
         (self.findings, Ok(()))
     }
@@ -90,9 +102,10 @@ impl<'a> HealingDrill<'a> {
             stuck = self.catch_up("that absence")?;
         }
         if self.has_old_node {
-            self.findings.lines.push("a node is older than 0.5.0, so only safety is checked".to_owned());
+            self.skip("the margin: a node is older than 0.5.0");
             // On ample disks, the nodes of every release catch up.
             if ballast.is_some() {
+                self.skip("catching up on small disks: a node is older than 0.5.0");
                 self.findings.lines.extend(stuck.take().unwrap_or_default());
             }
             self.report_stuck(stuck);
@@ -145,6 +158,7 @@ impl<'a> HealingDrill<'a> {
 
     fn report_stuck(&mut self, stuck: Option<Vec<String>>) {
         if let Some(details) = stuck {
+            self.has_stuck_node = true;
             self.findings.violations.push(HealingViolation { what: "a node has not caught up by itself", details });
         }
     }
@@ -176,6 +190,10 @@ impl<'a> HealingDrill<'a> {
             self.findings.lines.push(line);
         }
         Ok(())
+    }
+
+    fn skip(&mut self, check_and_reason: &str) {
+        self.findings.skipped.push(check_and_reason.to_owned());
     }
 
     fn give_up(&mut self, what: &'static str, failure: &str) {
@@ -217,6 +235,21 @@ impl<'a> HealingDrill<'a> {
         spent
     }
 
+    /// Returns the voters to kill. A healthy cluster must reach its full margin, because 0 passes any check.
+    fn choose_victims(&mut self, fault: &LastingFault) -> Result<Vec<usize>, Halt> {
+        let endpoints = self.scratch.endpoints();
+        let is_healthy = fault.description.is_none() && !self.has_stuck_node;
+        let mut chosen = Vec::new();
+        let shortfall = self.retry(|| {
+            chosen = victims(&query_all(&endpoints), fault);
+            if is_healthy { require_full_margin(chosen.len(), endpoints.len()) } else { Ok(()) }
+        })?;
+        if let Some(shortfall) = shortfall {
+            self.give_up("a healthy cluster did not report its full margin", &shortfall);
+        }
+        Ok(chosen)
+    }
+
     /// Kills as many voters as may fail, writes, and starts the voters again.
     fn spend_margin(&mut self, fault: &LastingFault) -> Result<(), Halt> {
         let endpoints = self.scratch.endpoints();
@@ -224,7 +257,7 @@ impl<'a> HealingDrill<'a> {
             self.give_up("the cluster took no write before its margin was checked", &failure);
             return Ok(());
         }
-        let killed = victims(&query_all(&endpoints), fault);
+        let killed = self.choose_victims(fault)?;
         let condition = fault.description.as_ref().map_or_else(String::new, |text| format!(" with {text}"));
         let claim = format!("{} may fail{condition}", killed.len());
         self.findings.lines.push(claim.clone());

@@ -248,3 +248,13 @@ fn a_stuck_node_is_named_in_the_verdict_and_an_impossible_check_proves_nothing()
     assert_eq!((report.verdict.exit_code(), report.headline.as_str()), (1, "VIOLATED: stuck"));
     assert_eq!(report.details, ["node 2"]);
 }
+
+#[test]
+fn a_skipped_check_of_healing_passes_and_is_listed_in_the_json() {
+    let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+    let skipped = vec!["the margin: too old".to_owned()];
+    evidence.healing = Some(HealingFindings { skipped, ..HealingFindings::default() });
+    let report = compose(&settings(0), &evidence, &read_back);
+    let json = crate::load::json::render(&report, &evidence);
+    assert!(json["verdict"] == "passed" && json["skipped"][0] == "the margin: too old", "{json}");
+}

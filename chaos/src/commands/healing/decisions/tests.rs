@@ -54,3 +54,12 @@ fn a_margin_that_ignores_a_lasting_link_fault_leaves_no_linked_majority() {
         assert!(parts_survivors, "seed {seed}: {fault:?}, {killed:?}");
     }
 }
+
+#[test]
+fn a_healthy_cluster_must_let_a_minority_fail() {
+    for (voters, margin) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2)] {
+        assert_eq!(require_full_margin(margin, voters), Ok(()));
+    }
+    assert_eq!(require_full_margin(0, 3), Err("0 instead of 1".to_owned()));
+    assert_eq!(require_full_margin(1, 5), Err("1 instead of 2".to_owned()));
+}

@@ -27,7 +27,8 @@ pub(super) enum PopFailure {
 pub(super) struct Loss {
     pub(super) job: String,
     pub(super) pushed_at: u64,
-    /// When a consumer first got a later job of the same producer. The lost job had left the queue by then.
+    /// When a consumer first got a later job of the same producer. The lost job had left the queue by then,
+    /// but redelivery may have pushed it back.
     pub(super) overtaken_at: Option<u64>,
 }
 
@@ -57,6 +58,14 @@ impl Loss {
         self.pushed_at <= pop.during.end && pop.during.start <= self.gone_by()
     }
 
+    /// Returns the loss without `overtaken_at` if a pop that ended in an error may have taken the job, because the job
+    /// may then be pushed back at any time. An abandoned pop that took the job is itself the excuse.
+    fn allowing_for_redelivery(&self, pops: &[FailedPop]) -> Loss {
+        let may_return = pops.iter().any(|pop| matches!(pop.failure, PopFailure::Error(_)) && self.overlaps(pop));
+        let overtaken_at = if may_return { None } else { self.overtaken_at };
+        Loss { job: self.job.clone(), pushed_at: self.pushed_at, overtaken_at }
+    }
+
     fn describe(&self) -> String {
         let gone_by = self.overtaken_at.map_or_else(|| "the end".to_owned(), seconds);
         format!("{} was never delivered: pushed at {}, gone by {gone_by}", self.job, seconds(self.pushed_at))
@@ -79,12 +88,13 @@ fn seconds(microseconds: u64) -> String {
 pub(super) fn judge(mut losses: Vec<Loss>, pops: &[FailedPop]) -> JudgedLosses {
     let mut unmatched: Vec<&FailedPop> = pops.iter().filter(|pop| pop.failure == PopFailure::Abandoned).collect();
     unmatched.sort_by_key(|pop| pop.during.end);
-    losses.sort_by_key(Loss::gone_by);
+    losses.sort_by_cached_key(|loss| loss.allowing_for_redelivery(pops).gone_by());
     let mut judged = JudgedLosses::default();
     for loss in losses {
-        if let Some(position) = unmatched.iter().position(|pop| loss.overlaps(pop)) {
+        let widened = loss.allowing_for_redelivery(pops);
+        if let Some(position) = unmatched.iter().position(|pop| widened.overlaps(pop)) {
             let pop = unmatched.remove(position);
-            judged.excused.push(format!("{}\n  excused by {}", loss.describe(), pop.describe()));
+            judged.excused.push(format!("{}\n  excused by {}", widened.describe(), pop.describe()));
         } else {
             judged.violations.push(loss.describe_with_suspects(pops));
         }

@@ -90,6 +90,21 @@ fn each_loss_needs_its_own_abandoned_pop_while_the_job_was_queued() {
 }
 
 #[test]
+fn an_overtaken_job_may_return_after_a_failed_pop_and_be_lost_later() {
+    let violations = |losses: &[(u64, u64)], abandoned: &[(u64, u64)]| {
+        let mut checker = with_losses(losses, abandoned, &PopFailure::Abandoned);
+        let failure = PopFailure::Error("reset".to_owned());
+        checker.brpop_failed(FailedPop { consumer: 0, during: 30_000_000..31_000_000, failure });
+        checker.finish(true).1.len()
+    };
+    assert_eq!(violations(&[(30, 32)], &[(40, 60)]), 0);
+    assert_eq!(violations(&[(30, 32)], &[(9, 29)]), 1);
+    assert_eq!(violations(&[(20, 22)], &[(40, 60)]), 1);
+    assert_eq!(violations(&[(33, 35)], &[(40, 60)]), 1);
+    assert_eq!(violations(&[(30, 32), (40, 42)], &[(21, 41), (50, 70)]), 0);
+}
+
+#[test]
 fn a_loss_is_reported_with_the_pops_that_failed_at_the_time() {
     let judge = |failure| with_losses(&[(30, 32)], &[(1, 2), (11, 31)], &failure).losses();
     let loss = "job 0 of producer 1 was never delivered: pushed at 30.000 s, gone by 32.000 s";
