@@ -32,7 +32,9 @@ enum Return {
 /// All nodes must be intact, and have ample space.
 pub(crate) fn endure_absence(world: &mut World) {
     use Return::*;
-    let kind = *world.random.pick(&[UnderWrites, UnderEviction, Needed, TooSmall, Corrupt, ToCorruptLeader]);
+    let kinds = [UnderWrites, UnderEviction, Needed, TooSmall, Corrupt, ToCorruptLeader];
+    // Consecutive seeds of `Plan::with_absences` take the kinds in turn.
+    let kind = kinds[(world.plan.seed >> 8) as usize % kinds.len()];
     let writes = fill_disks(world, kind);
     let nodes = world.plan.nodes;
     let first = world.random.below(nodes as u64) as usize;
@@ -96,14 +98,18 @@ fn miss_log(world: &mut World, absent: &[usize], writes: BacklogMode) {
     wait_for(world, "does not agree without a minority", |world| agree(world, mask_of(absent)));
 }
 
-/// Lets the producer write at an eighth of a transfer's rate. Faster writes may not fit on the leader's disk meanwhile,
-/// which is a limit that the manual states.
+/// Lets the log grow by an eighth of the data during each transfer. Faster writes may not fit on the leader's disk, which
+/// is a limit that the manual states. Tiny files and segments have much overhead, so the pace follows their numbers.
 fn pace_writes(world: &mut World) {
+    let process = world.processes(0).next().expect("a majority runs");
+    let chunks = u64::from(process.replica().log.snapshot().expect("the log is compacted").files());
+    let records_per_segment = process.replica().log.usual_bytes() / RECORD_BYTES - 1;
+    let records = process.store.live_bytes() / 8 * records_per_segment / world.plan.segment_bytes;
     let plan = &mut world.plan;
     plan.chunk_pause = (40 * MILLISECOND, 40 * MILLISECOND);
     plan.sync.1 = plan.sync.1.min(2 * MILLISECOND);
     plan.latency.1 = plan.latency.1.min(MILLISECOND);
-    let think = 8 * plan.chunk_pause.0 * RECORD_BYTES / plan.chunk_bytes;
+    let think = chunks * plan.chunk_pause.0 / records;
     plan.scarcity = plan.scarcity.map(|scarcity| ScarcityPlan { think: (think, think), ..scarcity });
 }
 
