@@ -534,9 +534,9 @@ impl ConnectedClient {
     pub(crate) fn wait_until_applied(&self, index: u64, timeout: Duration) -> bool {
         let began = Instant::now();
         let mut pause = BACKOFF_MIN;
-        // The state of a forked node has no age, and has other entries at these indexes.
-        let usable = || self.node().attached.get().filter(|it| it.is_embedded || it.values.time.age().is_some());
-        while usable().map_or(0, |attached| attached.values.store.applied()) < index {
+        // A forked node has applied other entries at these indexes.
+        let is_forked = || self.host.forwarder().is_some_and(|forwarder| forwarder.position.fork().is_some());
+        while is_forked() || self.node().attached.get().map_or(0, |attached| attached.values.store.applied()) < index {
             if began.elapsed() >= timeout {
                 return false;
             }

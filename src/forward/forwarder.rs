@@ -35,7 +35,7 @@ pub(crate) enum Route {
 
 pub(crate) struct Forwarder {
     node: Arc<NodeContext>,
-    position: Arc<PublishedPosition>,
+    pub(crate) position: Arc<PublishedPosition>,
     /// Weak, because `Peers` owns this service.
     peers: Weak<Peers>,
     links: RwLock<BTreeMap<NodeId, Arc<Outbound>>>,

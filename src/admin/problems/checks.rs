@@ -95,8 +95,8 @@ fn high_percent(used: u64, limit: u64) -> Option<u64> {
     used.saturating_mul(100).checked_div(limit).filter(|percent| *percent >= WARNING_PERCENT)
 }
 
-fn has_dropped_files(node: &Observed<'_>) -> bool {
-    node.member.is_some_and(|member| member.peers.has_dropped_files(node.position.floor))
+fn is_in_quarantine(node: &Observed<'_>) -> bool {
+    node.member.is_some_and(|member| member.peers.has_quarantined_files(node.position.floor))
 }
 
 pub(super) fn corruption(node: &Observed<'_>) -> Diagnosis {
@@ -104,7 +104,7 @@ pub(super) fn corruption(node: &Observed<'_>) -> Diagnosis {
     let text = if position.without_state {
         "It lost data to corruption and cannot serve clients. It fetches everything again once another node has all \
          data."
-    } else if position.floor.term > 0 && !has_dropped_files(node) {
+    } else if is_in_quarantine(node) {
         let progress = format!("{} of {} entries", position.last.index, position.floor.index);
         &format!("Its data was corrupt and is being fetched again from the other nodes: {progress}.")
     } else if position.damage.is_none() {
@@ -237,7 +237,7 @@ pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
     if let Some(cause) = snapshot_shortage(node) {
         return Some((Warning, describe_shortage(&cause)));
     }
-    if has_dropped_files(node) {
+    if node.member.is_some() && node.position.floor.term > 0 && !is_in_quarantine(node) {
         let text = "It has dropped its obsolete files to make room for the leader's snapshot. Keep the other nodes \
                     running until it is ready.";
         return Some((Warning, text.to_owned()));
