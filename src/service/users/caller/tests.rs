@@ -19,3 +19,16 @@ fn a_secret_travels_only_where_no_other_machine_can_read_it() {
         );
     }
 }
+
+#[test]
+fn an_emptied_node_awaits_its_users_only_in_a_cluster_with_logins() {
+    for bits in 0..8 {
+        let (has_root, has_lost_files, has_users) = (bits & 1 != 0, bits & 2 != 0, bits & 4 != 0);
+        let mut users = Users::new(has_root.then(|| apexkv_client::user::Hash::of(b"secret")), false);
+        users.attach(Arc::default());
+        users.has_lost_files = has_lost_files.into();
+        users.is_login_required_elsewhere = has_users.into();
+        assert_eq!(users.awaits_records(), has_lost_files && (has_root || has_users), "case {bits}");
+        assert_eq!(users.is_wrongly_open(), users.awaits_records() && !users.require_login(), "case {bits}");
+    }
+}
