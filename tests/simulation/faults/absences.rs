@@ -78,7 +78,8 @@ fn fill_disks(world: &mut World, kind: Return) -> BacklogMode {
     // After so many writes, garbage takes as much of the disks as compaction allows.
     let enough = world.oracle.commit() + disk_bytes / RECORD_BYTES;
     wait_for(world, "does not take data for half of its disks", |world| {
-        let has_data = world.processes(0).all(|process| process.store.live_bytes() >= data_bytes * 9 / 10);
+        // These writes may outrun a follower, which must catch up once they end.
+        let has_data = world.processes(0).any(|process| process.store.live_bytes() >= data_bytes * 9 / 10);
         if is_cache || kind == Return::UnderWrites { world.oracle.commit() >= enough } else { has_data }
     });
     world.backlog.mode = BacklogMode::Mixed;
@@ -133,8 +134,9 @@ fn return_without_room(world: &mut World, node: usize) {
         world.members[other].resize_disk(disk_bytes.map(|bytes| 2 * bytes));
     }
     world.backlog.mode = BacklogMode::Producing;
-    wait_for(world, "does not grow", |world| world.processes(0).all(|process| process.store.live_bytes() > own_bytes));
+    wait_for(world, "does not grow", |world| world.processes(0).any(|process| process.store.live_bytes() > own_bytes));
     world.backlog.mode = BacklogMode::Mixed;
+    wait_for(world, "does not agree on more data", |world| agree(world, 1 << node));
     let before = (world.counts.snapshots_checked, world.counts.file_drops);
     world.start(node);
     wait_for(world, "does not report a disk that is too small", |world| {
