@@ -2,11 +2,12 @@
 //! its own corruption. The disk is simulated, and the test does the work of the disk threads.
 
 use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, Settings, TermRun};
-use crate::replica::actions::Outgoing;
+use crate::replica::actions::{Outgoing, OutgoingSnapshot};
 use crate::replica::age::LEADS;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::replica::event::{DataStatus, Event, Incoming, MembershipRequest, Request};
 use crate::replica::fixture::Fixture;
+use crate::replica::headroom::DiskSpace;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
@@ -22,6 +23,8 @@ pub(in crate::replica) struct LeaderFixture {
     pub(in crate::replica) node: Fixture,
     /// The last entries of the snapshots for the third node.
     offered: Vec<u64>,
+    /// If set, the snapshots stay pinned here, and the replica learns its free space.
+    sending: Option<Vec<OutgoingSnapshot>>,
     /// The second node has a full disk.
     disk_full: bool,
     /// Node 3 replies to heartbeats, but accepts no entry.
@@ -38,8 +41,14 @@ impl LeaderFixture {
     pub(in crate::replica) fn with(settings: Settings) -> LeaderFixture {
         let limits = Limits { retain_log_bytes: RETAINED, ..Limits::default() };
         let node = Fixture::of_cluster(3, Vec::new(), settings, limits);
-        let mut leading =
-            LeaderFixture { node, offered: Vec::new(), disk_full: false, hangs: false, successors: Vec::new() };
+        let mut leading = LeaderFixture {
+            node,
+            offered: Vec::new(),
+            sending: None,
+            disk_full: false,
+            hangs: false,
+            successors: Vec::new(),
+        };
         leading.pass(1_000);
         assert!(leading.node.replica.is_leader(), "{:?}", leading.node.replica.position());
         leading
@@ -51,10 +60,17 @@ impl LeaderFixture {
     }
 
     fn turn(&mut self) {
+        if self.sending.is_some() {
+            let (free, size) = self.node.disk.free_bytes_and_size();
+            self.node.replica.surroundings.own_disk = DiskSpace::measured(free, size);
+        }
         let actions = self.node.turn();
         for snapshot in actions.snapshots {
             assert_eq!(snapshot.to, THIRD);
             self.offered.push(snapshot.snapshot.last.index);
+            if let Some(sending) = &mut self.sending {
+                sending.push(snapshot);
+            }
         }
         for outgoing in actions.send {
             self.reply_to(outgoing);
@@ -215,6 +231,36 @@ fn the_log_retains_no_more_entries_than_the_memory_allows() {
     let entries = leading.node.replica.position().last.index - leading.first();
     let share = sizing.retained_entries_max();
     assert!((4 * share..5 * share).contains(&entries), "{entries} entries");
+}
+
+#[test]
+fn a_crowded_leader_has_the_space_of_its_garbage_for_the_writes_during_a_snapshot() {
+    let set = |leading: &mut LeaderFixture, key: u32| {
+        let mut records = Vec::new();
+        encode_operation(&mut records, &Operation::Set { key: &key.to_le_bytes(), value: &[7; 20_000] });
+        leading.node.request(vec![Request::Write { slot: 0 }], records);
+        leading.pass(30);
+        assert_eq!(leading.node.replica.position().no_room, None, "at key {key}");
+    };
+    let mut leading = LeaderFixture::new();
+    // A third of each file becomes garbage, which is too little for a merge. The third node is down.
+    for key in (0..600).chain((0..600).step_by(3)) {
+        set(&mut leading, key);
+        if leading.offered.pop().is_some() {
+            leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+        }
+    }
+    leading.node.disk.set_free_bytes(Some(3 << 20));
+    leading.sending = Some(Vec::new());
+    leading.hangs = true;
+    leading.receive(THIRD, Message::HeartbeatReply { round: 0, verified: 0, able: true, short: false });
+    leading.pass(10_000);
+    assert_eq!(leading.offered.len(), 1);
+    // These 4 MB make the pinned files worth a merge.
+    for key in (1..600).step_by(3) {
+        set(&mut leading, key);
+    }
+    assert_eq!(leading.successors, []);
 }
 
 #[test]

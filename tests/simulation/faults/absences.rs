@@ -19,7 +19,8 @@ const RECORD_BYTES: u64 = 4_050;
 enum Return {
     UnderWrites,
     UnderEviction,
-    /// As many other voters stay dead, so the next commit needs the returning ones. Transfers are slow.
+    /// They are the largest minority, and another voter stays dead, so the next commit needs them.
+    /// Transfers are slow.
     Needed,
     /// Another program has taken the space that the snapshot would need.
     TooSmall,
@@ -40,14 +41,18 @@ pub(crate) fn endure_absence(world: &mut World) {
     let first = world.random.below(nodes as u64) as usize;
     let order: Vec<usize> = (0..nodes).map(|more| (first + more) % nodes).collect();
     let minority = nodes / 2;
-    let count = if kind == ToCorruptLeader { minority } else { world.random.between((1, minority as u64)) as usize };
+    let count = if matches!(kind, Needed | ToCorruptLeader) {
+        minority
+    } else {
+        world.random.between((1, minority as u64)) as usize
+    };
     let count = if kind == Corrupt { 1 } else { count };
     let (absent, others) = order.split_at(count);
     let dying = &others[..minority];
     miss_log(world, absent, writes);
     match kind {
         UnderWrites | UnderEviction => pace_writes(world),
-        Needed => return_as_needed(world, absent, dying, writes),
+        Needed => return_as_needed(world, absent, &dying[..1], writes),
         TooSmall => return_without_room(world, absent[0]),
         Corrupt => return_corrupt(world, absent[0], dying),
         ToCorruptLeader => return_to_corrupt_leader(world, absent, dying, order[nodes - 1]),
