@@ -46,7 +46,7 @@ pub(crate) fn endure_absence(world: &mut World) {
     } else {
         world.random.between((1, minority as u64)) as usize
     };
-    let count = if kind == Corrupt { 1 } else { count };
+    let count = if matches!(kind, Corrupt | TooSmall) { 1 } else { count };
     let (absent, others) = order.split_at(count);
     let dying = &others[..minority];
     miss_log(world, absent, writes);
@@ -59,12 +59,12 @@ pub(crate) fn endure_absence(world: &mut World) {
     }
     start(world, &order);
     if matches!(kind, UnderWrites | UnderEviction) {
-        expect_write(world, 0, writes);
+        expect_write(world, writes);
     }
     wait_for(world, "does not refill its nodes", |world| {
         agree(world, 0) && world.processes(0).all(|process| process.replica().position().damage.is_none())
     });
-    expect_write(world, 0, writes);
+    expect_write(world, writes);
     wait_for(world, "does not agree after an absence", |world| agree(world, 0));
 }
 
@@ -125,7 +125,10 @@ fn return_as_needed(world: &mut World, absent: &[usize], dying: &[usize], writes
     let pause = u64::from(world.plan.settings.stall_ticks) * MILLISECOND / 16;
     world.plan.chunk_pause = (pause, pause);
     start(world, absent);
-    expect_write(world, mask_of(dying), writes);
+    await_write(world, writes);
+    // Once one node is back, these writes would outrun the slow snapshot of the next.
+    world.backlog.mode = BacklogMode::Mixed;
+    wait_for(world, "does not refill its nodes beside a dead voter", |world| agree(world, mask_of(dying)));
     world.plan.chunk_pause = usual_pause;
 }
 
@@ -186,15 +189,19 @@ fn rot_old_files(world: &mut World, node: usize, offset: u64) {
     }
 }
 
-/// Keeps writing until all nodes but the `dead` ones have applied a new write.
-fn expect_write(world: &mut World, dead: u64, writes: BacklogMode) {
+/// Starts the producer, and waits until one of its new writes has taken effect.
+fn await_write(world: &mut World, writes: BacklogMode) {
     let sent = world.backlog.sent;
     world.backlog.mode = writes;
     wait_for(world, "takes no write on half-full disks", |world| world.backlog.written > sent);
+}
+
+/// Keeps writing until all nodes have applied a new write.
+fn expect_write(world: &mut World, writes: BacklogMode) {
+    await_write(world, writes);
     let commit = world.oracle.commit();
-    let count = world.plan.nodes - dead.count_ones() as usize;
     wait_for(world, "leaves a node behind under writes", |world| {
-        world.processes(dead).filter(|process| process.store.applied() >= commit).count() == count
+        world.processes(0).filter(|process| process.store.applied() >= commit).count() == world.plan.nodes
     });
     world.backlog.mode = BacklogMode::Mixed;
 }

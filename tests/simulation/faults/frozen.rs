@@ -177,7 +177,7 @@ fn write_within(world: &mut World, timeout: Time) -> bool {
     world.backlog.written > sent
 }
 
-/// Few seeds have such a fault as their only one.
+/// A cut link lowers the margin. A follower in its headroom still counts, and keeps the cluster writable.
 #[test]
 fn no_margin_overlooks_a_fault_that_leaves_all_followers_up_to_date() {
     for cuts_link in [true, false] {
@@ -196,6 +196,7 @@ fn no_margin_overlooks_a_fault_that_leaves_all_followers_up_to_date() {
             leave_only_headroom(&mut world, follower);
         }
         world.run_until(world.now + SETTLING_TIME);
+        assert_eq!(world.margin_at(leader).map(|margin| margin.spare), Some(if cuts_link { 0 } else { 1 }));
         kill_spare_voters(&mut world, Some(leader));
     }
 }

@@ -33,6 +33,8 @@ fn plan_of(seed: u64) -> Plan {
         has_archiver: false,
         lasting_history: None,
         segment_bytes: 16 << 10,
+        // Transfers stay slow, but their faults would never end here.
+        chunk_breaks: 0,
         value_bytes: (8, *random.pick(&[100, 2_000])),
         latency: (100, random.spread((200, 10_000))),
         ..calm_plan()
