@@ -15,7 +15,7 @@ pub(crate) struct DiskLevel {
 }
 
 impl DiskLevel {
-    pub(crate) fn is_in_headroom(self) -> bool {
+    fn is_in_headroom(self) -> bool {
         self.free < self.headroom
     }
 
