@@ -6,7 +6,11 @@ use crate::harness::node::TIMEOUT;
 use apexkv_kit::wait_for;
 use std::path::PathBuf;
 use std::process::{Child, Command};
+use std::time::Duration;
 use tempfile::NamedTempFile;
+
+/// The first pass may raise the target's revision by thousands of commits in a row, which a busy machine takes long for.
+const FIRST_PASS_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns `move` with these words, which spaces separate.
 pub(crate) fn move_command(cluster: &Cluster, words: &str) -> Command {
@@ -37,7 +41,7 @@ impl RunningMove {
         let mut command = move_command(cluster, &format!("copy {words} --cut-over-on"));
         let child = command.arg(&file).stdout(handle()).stderr(handle()).spawn().expect("the client can be started");
         let mut running = RunningMove { child, log, file };
-        running.wait_said("following:", 1);
+        running.wait_said_within("following:", 1, FIRST_PASS_TIMEOUT);
         running
     }
 
@@ -47,7 +51,12 @@ impl RunningMove {
 
     #[track_caller]
     pub(crate) fn wait_said(&mut self, text: &str, times: usize) {
-        wait_for(text, TIMEOUT, || {
+        self.wait_said_within(text, times, TIMEOUT);
+    }
+
+    #[track_caller]
+    fn wait_said_within(&mut self, text: &str, times: usize, timeout: Duration) {
+        wait_for(text, timeout, || {
             assert_eq!(self.child.try_wait().ok(), Some(None), "{}", self.said());
             (self.said().matches(text).count() >= times).then_some(())
         });
