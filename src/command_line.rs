@@ -29,6 +29,9 @@ pub fn main() -> i32 {
 
 fn run() -> Result<()> {
     let settings = Settings::read(std::env::args_os().collect())?.or_trial()?;
+    settings.groups().limits.state_memory();
+    // Again, because `--memory` may have lowered the limit.
+    allocator::configure();
     let flags = settings.flags();
     log_output::install(flags.log_level, flags.log_format)?;
     log_output::install_panic_hook();

@@ -187,7 +187,7 @@ pub const EXTENDED_RESPONSE_HEADER: usize = 17;
 pub const EXTENDED: u8 = 0x80;
 /// Default maximum key length.
 pub const DEFAULT_MAX_KEY: u32 = 64 << 10;
-/// Default maximum value length.
+/// The longest value that every release accepts by default. From 0.5.0 on, the default is [`LARGEST_VALUE`].
 pub const DEFAULT_MAX_VALUE: u32 = 16 << 20;
 /// The longest key that a node can accept, whatever its flags.
 pub const LARGEST_KEY: usize = 1 << 20;

@@ -58,7 +58,7 @@ const GROUPS: [(&str, &str); 11] = [
     ("Timeouts", "request-timeout election-timeout heartbeat-interval disk-stall-handover"),
     (
         "Limits",
-        "max-connections max-key-bytes max-value-bytes max-index-bytes max-txn-ops command-time command-memory \
+        "memory max-connections max-key-bytes max-value-bytes max-index-bytes max-txn-ops command-time command-memory \
          history-bytes",
     ),
     ("Disk", "segment-bytes retain-log-bytes history-disk-bytes headroom-bytes reserve-bytes"),

@@ -226,14 +226,14 @@ pub struct Flags {
     #[arg(
         long,
         value_name = "SIZE",
-        default_value = "16MiB",
+        default_value = "64MiB",
         value_parser = parse_size,
         env = "APEXKV_MAX_VALUE_BYTES"
     )]
     pub max_value_bytes: u64,
     /// Maximum memory for the key index; above it, commands that store values get BUSY [default: 60 % of the memory]
     ///
-    /// The default refers to the machine's memory, or to the cgroup's limit if that is lower. The index stops growing
+    /// The default follows the least of the machine's memory, the cgroup's limit and --memory. The index stops growing
     /// earlier if a voter runs short of memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_MAX_INDEX_BYTES")]
     pub max_index_bytes: Option<u64>,

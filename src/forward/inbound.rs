@@ -334,7 +334,7 @@ impl ReplySink for BatchSink {
     fn may_pause(&self) -> bool {
         let node = &self.link.node;
         // Each batch may hold a worker, and all nodes share them.
-        let lacks_workers = self.running.lock().len() > node.shared.limits.connections_max / 2;
+        let lacks_workers = self.running.lock().len() > node.shared.limits.connections_max.get() / 2;
         let holds_scarce_input = self.holds_input && node.outlet.memory.input.is_scarce();
         !lacks_workers && !holds_scarce_input
     }

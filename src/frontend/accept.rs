@@ -101,7 +101,7 @@ impl Port {
         let lacks_memory = memory::must_yield(count * CONNECTION_STACK) && !is_spared;
         let affordable = if lacks_memory { count } else { usize::MAX };
         let rules = SlotPolicy {
-            slots: limits.connections_max.min(descriptors).min(affordable),
+            slots: limits.connections_max.get().min(descriptors).min(affordable),
             idle_min: limits.idle_time,
             members: &members,
         };

@@ -134,7 +134,7 @@ impl Frontend {
             metrics,
             cluster,
         } = config;
-        metrics.connections_limit.set(shared.limits.connections_max as u64);
+        metrics.connections_limit.set(shared.limits.connections_max.get() as u64);
         let limits = shared.limits.clone();
         let outlet = Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? });
         let node = Arc::new(NodeContext {
@@ -154,7 +154,7 @@ impl Frontend {
             host,
             protocols,
             members,
-            descriptors: system::client_files().max(limits.connections_max),
+            descriptors: system::client_files().max(limits.connections_max.get()),
             etcd_metrics: Arc::default(),
             // Behind one address, an id from another node must not name a connection of this one.
             connections: Connections::numbered_after(rand::random_range(0..1 << 30)),

@@ -74,7 +74,7 @@ impl RefusedClient {
             Err(_) => return false,
         }
         if !self.answered
-            && let Some(reply) = refusal(self.listener, &self.head, limits.connections_max)
+            && let Some(reply) = refusal(self.listener, &self.head, limits.connections_max.get())
         {
             self.answered = true;
             self.deadline = Instant::now() + limits.linger_time;

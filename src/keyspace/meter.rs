@@ -55,7 +55,7 @@ impl Meter {
             time_limit: shared.limits.command_time,
             budget: None,
             steps: 0,
-            memory_limit: shared.limits.command_memory,
+            memory_limit: shared.limits.command_memory.get(),
             is_node_short: Cell::new(false),
             held: 0,
             working: 0,

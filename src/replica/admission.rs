@@ -5,6 +5,7 @@
 //! [`AdmissionState::Closed`] and then reads the bytes. So either the sender sees the closed state, or the Raft thread
 //! sees the sender's reservation: a quiescing leader misses no request.
 
+use crate::runtime::memory::limit::Ceiling;
 use parking_lot::{Condvar, Mutex};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU8, AtomicUsize};
@@ -38,7 +39,7 @@ pub(crate) enum Blocked {
 /// Shared by all threads that submit requests, and the Raft thread, which never waits here.
 #[derive(Debug)]
 pub(crate) struct AdmissionControl {
-    limit: usize,
+    limit: Ceiling,
     in_flight: AtomicUsize,
     state: AtomicU8,
     oversized: AtomicUsize,
@@ -50,9 +51,9 @@ pub(crate) struct AdmissionControl {
 impl AdmissionControl {
     /// Admits requests while fewer than `limit` bytes are in flight. The last one may exceed the limit, so a request of
     /// any size is admitted eventually.
-    pub(crate) fn new(limit: usize) -> AdmissionControl {
+    pub(crate) fn new(limit: impl Into<Ceiling>) -> AdmissionControl {
         AdmissionControl {
-            limit,
+            limit: limit.into(),
             in_flight: AtomicUsize::new(0),
             state: AtomicU8::new(AdmissionState::Open as u8),
             oversized: AtomicUsize::new(usize::MAX),
@@ -65,7 +66,8 @@ impl AdmissionControl {
     /// Reserves `bytes`, at least 1, until [`AdmissionControl::release`].
     pub(crate) fn try_enter(&self, bytes: usize, writes: bool) -> Result<(), Blocked> {
         let before = self.in_flight.fetch_add(bytes, SeqCst);
-        let extra_room = if bytes <= self.limit / SMALL_PART { self.limit / SMALL_ROOM_PART } else { 0 };
+        let limit = self.limit.get();
+        let extra_room = if bytes <= limit / SMALL_PART { limit / SMALL_ROOM_PART } else { 0 };
         let checked = self.check(before.saturating_sub(extra_room), writes);
         if checked.is_err() {
             self.release(bytes);
@@ -84,7 +86,7 @@ impl AdmissionControl {
             AdmissionState::WritesPaused => writes,
             AdmissionState::Closed => return Err(Blocked::Quiescing),
         };
-        if is_paused || in_flight >= self.limit { Err(Blocked::Backpressure) } else { Ok(()) }
+        if is_paused || in_flight >= self.limit.get() { Err(Blocked::Backpressure) } else { Ok(()) }
     }
 
     /// Sleeps while a request is blocked for the reason `why`, at most until `deadline`.
@@ -104,7 +106,8 @@ impl AdmissionControl {
     pub(crate) fn release(&self, bytes: usize) {
         let before = self.in_flight.fetch_sub(bytes, SeqCst);
         assert!(before >= bytes, "{bytes} bytes released while {before} were in flight");
-        if before >= self.limit && before - bytes < self.limit {
+        let limit = self.limit.get();
+        if before >= limit && before - bytes < limit {
             self.wake();
         }
     }
@@ -115,7 +118,7 @@ impl AdmissionControl {
 
     /// Whether more than half of the limit is in flight.
     pub(crate) fn is_scarce(&self) -> bool {
-        self.in_flight() > self.limit / 2
+        self.in_flight() > self.limit.get() / 2
     }
 
     pub(crate) fn state(&self) -> AdmissionState {
@@ -142,7 +145,8 @@ impl AdmissionControl {
         self.oversized.store(record_bytes, SeqCst);
     }
 
-    fn wake(&self) {
+    /// Has the waiting requests check again. Must be called after the limit has changed.
+    pub(crate) fn wake(&self) {
         if self.waiters.load(SeqCst) > 0 {
             // A waiter holds the lock from its check until it sleeps.
             drop(self.lock.lock());

@@ -6,6 +6,7 @@ use crate::replica::awaited::AwaitedIndex;
 use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseMessage};
 use crate::runtime::mailbox::Sender;
+use crate::runtime::memory_plan::MemoryPlan;
 use crate::storage::compaction::backup::{NoChanges, StateAt};
 
 #[derive(Debug)]
@@ -20,6 +21,11 @@ pub(crate) enum Control {
         /// The machine's clock, read after the message had arrived. A promise that counted from an earlier time could
         /// end before the lease.
         arrived: u64,
+    },
+    /// The limit on this node's memory has changed. `index_bytes` is the new ceiling of the index.
+    Resize {
+        plan: MemoryPlan,
+        index_bytes: u64,
     },
     Pin(PinRequest),
     AwaitIndex(AwaitedIndex),

@@ -1,7 +1,8 @@
 //! What a replica starts with: its limits, and the core's state as storage recovered it. The server and the simulator
 //! both use this.
 
-use crate::raft::{HardState, LogTerms, Recovered};
+use crate::raft::{HardState, LogTerms, Recovered, Settings};
+use crate::runtime::memory_plan::MemoryPlan;
 use crate::storage::log::Log;
 
 /// Limits of a replica, in bytes and milliseconds.
@@ -66,16 +67,22 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The defaults, with the queues of records scaled to the node's memory. One record of any size fits an empty queue.
-    pub(crate) fn scaled(scale: impl Fn(u64) -> u64) -> Limits {
+    /// Returns these limits with the queues of records scaled to the memory. One record of any size fits an empty queue.
+    pub(crate) fn resized(&self, plan: &MemoryPlan, index_bytes: u64) -> Limits {
         let ample = Limits::default();
         Limits {
-            stage_clients_bytes: scale(ample.stage_clients_bytes),
-            uncommitted_bytes: scale(ample.uncommitted_bytes),
-            stage_bytes: scale(ample.stage_bytes),
-            ..ample
+            stage_clients_bytes: plan.scaled(ample.stage_clients_bytes),
+            uncommitted_bytes: plan.scaled(ample.uncommitted_bytes),
+            stage_bytes: plan.scaled(ample.stage_bytes),
+            index_bytes,
+            ..*self
         }
     }
+}
+
+/// Returns the limit of the unacknowledged entries for one follower.
+pub(crate) fn window_bytes(plan: &MemoryPlan) -> u64 {
+    Settings::default().window_bytes.min(plan.window_bytes_max())
 }
 
 /// Returns the core's state after recovery: term and vote, the terms of the log's entries, and the last index known to

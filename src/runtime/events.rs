@@ -34,6 +34,8 @@ pub const EVENTS: [(&str, &str); 62] = [
     ("linked", "a connection to a peer was opened"),
     ("marks_failed", "the peer watermarks could not be made durable"),
     ("members", "a node has joined, was promoted to voter, or has left"),
+    ("memory_limit", "the limit on the memory, at the start and after a change"),
+    ("memory_unmeasured", "the memory in use cannot be measured"),
     ("merge_failed", "files could not be merged"),
     ("message_dropped", "a message to a peer cannot be sent"),
     ("name_waits", "a host name does not resolve yet"),

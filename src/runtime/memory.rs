@@ -21,13 +21,13 @@
 //! A node with under 4 GiB of memory splits its log into smaller segments. A node's log retains at most one entry
 //! for every 320 bytes of memory.
 
+pub(crate) mod limit;
+
 use crate::runtime::memory_plan::{MARGIN_MAX, MemoryPlan};
-use crate::runtime::system::{self, soft_limit};
 #[cfg(test)]
 use fixture::simulated_unused_bytes;
 use parking_lot::Mutex;
 use rustix::io::Errno;
-use rustix::process::Resource;
 use rustix::time::{ClockId, clock_gettime};
 use std::fs::File;
 use std::io;
@@ -57,8 +57,6 @@ const VALIDITY_MS_MAX: i64 = 100;
 /// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
 const UNLIMITED: i64 = i64::MAX / 4;
 
-static PLAN: LazyLock<MemoryPlan> = LazyLock::new(system::memory_plan);
-static LIMITS: LazyLock<MemorySizes> = LazyLock::new(MemorySizes::limits);
 /// Stays open, so that a measurement needs no free descriptor.
 static STATUS: LazyLock<Mutex<Option<File>>> = LazyLock::new(|| Mutex::new(File::open("/proc/self/status").ok()));
 /// The least [`size`] of the other voters.
@@ -108,11 +106,7 @@ struct MemorySizes {
 
 impl MemorySizes {
     fn limits() -> MemorySizes {
-        MemorySizes {
-            resident: PLAN.physical,
-            data: soft_limit(Resource::Data),
-            address_space: soft_limit(Resource::As),
-        }
+        MemorySizes { resident: plan().physical, data: limit::data(), address_space: limit::address_space() }
     }
 
     fn in_use(status: Option<&File>) -> Option<MemorySizes> {
@@ -145,14 +139,20 @@ impl MemorySizes {
     }
 }
 
-/// Returns the shares of the memory, for the limits that this process had at the start.
-pub(crate) fn plan() -> &'static MemoryPlan {
-    &PLAN
+/// Returns the shares of the memory, for the present [limits](limit). Takes no lock.
+#[inline]
+pub(crate) fn plan() -> MemoryPlan {
+    limit::plan()
 }
 
-/// Returns the usable memory: the tightest limit on this process, as it was at the start.
+/// See [`MemoryPlan::connection_bytes`].
+pub(crate) fn connection_bytes(has_tls: bool) -> usize {
+    plan().connection_bytes(has_tls)
+}
+
+/// Returns the usable memory: the tightest limit on this process.
 pub(crate) fn size() -> u64 {
-    PLAN.usable()
+    plan().usable()
 }
 
 /// Returns the memory of this process that the kernel cannot reclaim without swap.
@@ -162,7 +162,7 @@ pub(crate) fn resident_bytes() -> Option<u64> {
 
 /// Returns the lower of `ulimit -d` and `ulimit -v`.
 pub(crate) fn ulimit() -> u64 {
-    PLAN.ulimit
+    plan().ulimit
 }
 
 /// Returns the least [`size`] of this node and the voters. Entries must fit all of them.
@@ -176,12 +176,12 @@ pub(crate) fn set_peers_size(bytes: u64) {
 
 /// See [`MemoryPlan::scaled`].
 pub(crate) fn scaled(bytes: u64) -> u64 {
-    PLAN.scaled(bytes)
+    plan().scaled(bytes)
 }
 
 /// Returns how many unsent bytes a client's socket should hold, unless the node has ample memory.
 pub(crate) fn socket_unsent_max() -> Option<u32> {
-    (!PLAN.is_ample()).then(|| scaled(SOCKET_UNSENT_BYTES) as u32)
+    (!plan().is_ample()).then(|| scaled(SOCKET_UNSENT_BYTES) as u32)
 }
 
 /// Records how many sockets of clients accept no more bytes.
@@ -190,8 +190,13 @@ pub(crate) fn set_full_sockets(count: usize) {
     SOCKET_BYTES.store(bytes, Relaxed);
 }
 
+/// Returns the kernel's memory for sockets. The cgroup's number is exact, but can be late or missing.
+fn socket_bytes() -> u64 {
+    SOCKET_BYTES.load(Relaxed).max(limit::socket_bytes())
+}
+
 pub(crate) fn margin() -> u64 {
-    PLAN.margin()
+    plan().margin()
 }
 
 /// Begins to limit claims. Until then, and so in tools and during recovery, all memory counts as free.
@@ -208,8 +213,8 @@ fn coarse_ms() -> i64 {
 
 fn measure(status: Option<&File>) {
     if let Some(mut used) = MemorySizes::in_use(status) {
-        used.resident += SOCKET_BYTES.load(Relaxed);
-        UNUSED_BYTES.store(used.distance_to(*LIMITS), Relaxed);
+        used.resident += socket_bytes();
+        UNUSED_BYTES.store(used.distance_to(MemorySizes::limits()), Relaxed);
     }
     MEASURED_MS.store(coarse_ms(), Relaxed);
 }
@@ -255,7 +260,7 @@ pub(crate) fn for_command() -> usize {
 
 /// See [`MemoryPlan::floor`].
 pub(crate) fn floor() -> usize {
-    PLAN.floor()
+    plan().floor()
 }
 
 /// Whether a budget that holds `bytes` for clients must stop growing.
@@ -287,11 +292,11 @@ pub(crate) fn is_overdrawn() -> bool {
 
 /// Whether a file of `length` bytes can be mapped without taking address space that the heap may need.
 pub(crate) fn may_map(length: u64) -> bool {
-    if LIMITS.address_space == u64::MAX {
+    if limit::address_space() == u64::MAX {
         return true;
     }
     let used = MemorySizes::in_use(STATUS.lock().as_ref()).map_or(0, |used| used.address_space);
-    LIMITS.address_space.saturating_sub(used + length) >= size()
+    limit::address_space().saturating_sub(used + length) >= size()
 }
 
 /// Makes room for `additional` bytes in a buffer. While memory is short, large buffers wait for each other, at most for

@@ -5,36 +5,45 @@
 //!
 //! | base | is the least of | shares |
 //! |---|---|---|
-//! | *physical* memory | the machine's memory, `memory.max`, `memory.high` | the index, clients, one command |
+//! | *physical* memory | the machine's memory, the cgroups' limits, `--memory` | the index, clients, one command |
 //! | *usable* memory | the physical memory, `ulimit -d`, `ulimit -v` | all others |
 //!
-//! The number of connections, and an index that has outgrown its share, start from the physical memory without
-//! `memory.high`.
+//! The number of connections starts from the physical memory without `memory.high`.
 
+use crate::runtime::threads::CONNECTION_STACK;
+
+/// No node works with less memory.
+pub(crate) const MEMORY_MIN: u64 = 64 << 20;
 /// A node with less usable memory has smaller queues.
 const AMPLE_BYTES: u64 = 4 << 30;
-/// The margin is an eighth of the memory, and room for two copies of the longest default value.
+/// The margin is an eighth of the memory, and room for two copies of a value of 16 MiB.
 const MARGIN_BASE: u64 = 32 << 20;
 pub(super) const MARGIN_MAX: u64 = 512 << 20;
 /// Maximum memory for the requests and replies of all clients.
 const CLIENT_BYTES_MAX: u64 = 1 << 30;
 /// Redis lets a subscriber fall 32 MiB behind, and messages take up to twice their length in memory.
 const MESSAGE_BYTES_MIN: usize = 64 << 20;
-/// Memory that a client can tie up without a large request: its thread's stack, its receive buffer and its unread
-/// responses.
-const CONNECTION_BYTES: u64 = 192 << 10;
+/// The resident memory of an idle connection: 26 KiB of stack and heap, 28 KiB in the kernel, and 4 KiB for a small
+/// command.
+const CONNECTION_BYTES: usize = 58 << 10;
+/// The mappings of an idle connection: the whole stack, the signal stack, their guard pages, and the heap.
+const CONNECTION_MAPPED_BYTES: usize = CONNECTION_STACK + (36 << 10);
+/// The state and the buffers of an idle TLS session.
+const TLS_BYTES: usize = 27 << 10;
 /// The least default of `--command-memory`. It holds the changes of a full entry, and the input that they came from.
 pub(crate) const COMMAND_MEMORY: usize = 384 << 20;
 /// The offset and the outcome of a log entry take about this much.
 const RETAINED_ENTRY_BYTES: u64 = 10;
 
 /// The limits on the memory of a process, in bytes. `u64::MAX` stands for no limit.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryPlan {
     /// Beyond this resident size, the kernel throttles or kills the process.
-    pub(super) physical: u64,
+    pub(crate) physical: u64,
     /// Beyond this resident size, the kernel kills the process. At least `physical`.
     pub(super) physical_max: u64,
+    /// Like `physical_max`, but without the limits of cgroups whose directories are hidden.
+    pub(super) visible_max: u64,
     /// The lower of `ulimit -d` and `ulimit -v`.
     pub(super) ulimit: u64,
 }
@@ -53,7 +62,7 @@ pub(crate) struct ClientShares {
 impl MemoryPlan {
     /// Returns the plan of a node whose physical and usable memory are both `bytes`.
     pub(crate) const fn of(bytes: u64) -> MemoryPlan {
-        MemoryPlan { physical: bytes, physical_max: bytes, ulimit: u64::MAX }
+        MemoryPlan { physical: bytes, physical_max: bytes, visible_max: bytes, ulimit: u64::MAX }
     }
 
     pub(crate) fn usable(&self) -> u64 {
@@ -63,13 +72,20 @@ impl MemoryPlan {
     // Shares of the physical memory.
 
     /// The default of `--max-index-bytes`, for an index that takes `loaded` bytes at startup.
+    ///
+    /// Releases up to 0.2.0 ignored `memory.high`, and those up to 0.4.0 ignored hidden cgroups. An upgrade must not stop
+    /// the writes of a node that fits below such a limit.
     pub(crate) fn index_bytes(&self, loaded: u64) -> u64 {
         let share = |memory: u64| memory / 10 * 6;
         if loaded < share(self.physical) {
             return share(self.physical);
         }
-        // Releases up to 0.2.0 ignored `memory.high`. An upgrade must not stop the writes of a node that fits below it.
-        share(self.physical_max).min(self.physical)
+        share(self.visible_max).min(self.physical)
+    }
+
+    /// Whether an index that takes `loaded` bytes at startup keeps the higher ceiling of an earlier release.
+    pub(crate) fn keeps_earlier_ceiling(&self, loaded: u64) -> bool {
+        self.index_bytes(loaded) > self.index_bytes(0)
     }
 
     /// The default of `--command-memory`.
@@ -96,9 +112,16 @@ impl MemoryPlan {
         }
     }
 
-    /// The most client connections. Their worst case only has to stay clear of the OOM killer.
+    /// The most client connections: as many idle ones without TLS as fit into a third of the memory. Each connection
+    /// also needs free memory.
     pub(crate) fn connections(&self) -> usize {
-        usize::try_from(self.physical_max / 3 / CONNECTION_BYTES).unwrap_or(usize::MAX).max(1)
+        usize::try_from(self.physical_max / 3 / CONNECTION_BYTES as u64).unwrap_or(usize::MAX).max(1)
+    }
+
+    /// The bytes that an idle connection takes of the tightest limit.
+    pub(crate) fn connection_bytes(&self, has_tls: bool) -> usize {
+        let bytes = if self.ulimit <= self.physical { CONNECTION_MAPPED_BYTES } else { CONNECTION_BYTES };
+        if has_tls { bytes + TLS_BYTES } else { bytes }
     }
 
     // Shares of the usable memory.

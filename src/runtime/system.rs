@@ -4,10 +4,13 @@
 
 use crate::runtime::memory_plan::MemoryPlan;
 use rustix::process::{Resource, Rlimit, getrlimit, getuid, setrlimit};
+use std::fmt;
 use std::fs;
+use std::io::ErrorKind;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// File descriptors reserved for peer connections (six per peer, including forwarding links) and for files being
 /// written.
@@ -23,12 +26,78 @@ const MAPS_PER_THREAD: usize = 4;
 /// Threads for unauthenticated connections on the peer port, and for requests on the admin port.
 const THREADS_OF_PORTS: usize = 64 + 16;
 
+/// The value of `--memory`.
+static STATED_MEMORY: AtomicU64 = AtomicU64::new(u64::MAX);
+
+/// The origin of a limit on the memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MemorySource {
+    Machine,
+    /// The name of a cgroup's setting.
+    Group(&'static str),
+    Flag,
+    Ulimit,
+}
+
+impl fmt::Display for MemorySource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MemorySource::Machine => f.write_str("the machine's size"),
+            MemorySource::Group(setting) => write!(f, "the cgroup's {setting}"),
+            MemorySource::Flag => f.write_str("--memory"),
+            MemorySource::Ulimit => f.write_str("ulimit"),
+        }
+    }
+}
+
+/// One reading of all limits on the memory of this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MemoryLimits {
+    pub(super) plan: MemoryPlan,
+    /// `ulimit -d`.
+    pub(super) data: u64,
+    /// `ulimit -v`.
+    pub(super) address_space: u64,
+    /// The origin of the tightest limit.
+    pub(super) source: MemorySource,
+    /// False if a limit may be missing, for instance because no file descriptor was free.
+    pub(super) is_complete: bool,
+}
+
+/// Reads the files that hold limits, and notes failures. A file that is absent or forbidden holds no limit.
+#[derive(Default)]
+struct LimitReader {
+    has_failed: bool,
+}
+
+impl LimitReader {
+    fn text(&mut self, path: &Path) -> Option<String> {
+        let text = fs::read_to_string(path);
+        if let Err(error) = &text {
+            self.has_failed |= !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied);
+        }
+        text.ok()
+    }
+
+    /// Reads a file that consists of a number, or of "max".
+    fn limit(&mut self, path: &Path) -> Option<u64> {
+        let text = self.text(path)?;
+        let limit = text.trim().parse().ok();
+        self.has_failed |= limit.is_none() && text.trim() != "max";
+        limit
+    }
+
+    fn machine_bytes(&mut self, root: &Path) -> Option<u64> {
+        let kilobytes = field(&self.text(&root.join("proc/meminfo"))?, "MemTotal:");
+        self.has_failed |= kilobytes.is_none();
+        Some(kilobytes? << 10)
+    }
+}
+
 /// Returns the connection limit, which is `wanted` or less if the system allows fewer, and a message for each system
 /// limit that lowers it. `files` is the number of files in the data directory.
 pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec<String>) {
-    let root = Path::new("/");
-    let limits =
-        [files_for_clients(), threads_for_clients(peers), maps_for_clients(root, files), memory_for_clients(root)];
+    let limits = fixed_connection_limits(files, peers).into_iter().chain([memory_for_clients(&memory_limits().plan)]);
     let mut lowest = wanted;
     let mut messages = Vec::new();
     for (allowed, reason) in limits {
@@ -40,6 +109,15 @@ pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec
     (lowest, messages)
 }
 
+/// Like [`connections_max`], but regardless of the memory, whose limit can change.
+pub(crate) fn connections_with_ample_memory(wanted: usize, files: usize, peers: usize) -> usize {
+    fixed_connection_limits(files, peers).into_iter().map(|(allowed, _)| allowed).fold(wanted, usize::min)
+}
+
+fn fixed_connection_limits(files: usize, peers: usize) -> [(usize, String); 3] {
+    [files_for_clients(), threads_for_clients(peers), maps_for_clients(Path::new("/"), files)]
+}
+
 /// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the
 /// lowest free number, so a high one means that few are left.
 pub(crate) fn has_spare_files(connection: &impl AsRawFd) -> bool {
@@ -49,37 +127,86 @@ pub(crate) fn has_spare_files(connection: &impl AsRawFd) -> bool {
 
 /// Returns the memory that this process may use before it is throttled or killed, in bytes.
 pub fn memory() -> u64 {
-    memory_bytes(Path::new("/"))
+    memory_limits().plan.physical
 }
 
 /// Returns the memory that this process may use before it is killed, in bytes.
 pub(crate) fn memory_max() -> u64 {
-    memory_max_bytes(Path::new("/"))
+    memory_limits().plan.physical_max
 }
 
-/// Returns the plan for the present limits on this process.
-pub(super) fn memory_plan() -> MemoryPlan {
-    memory_plan_in(Path::new("/"))
+/// Adds `--memory` to all later readings of the limits.
+pub(super) fn state_memory(bytes: u64) {
+    STATED_MEMORY.store(bytes, Relaxed);
 }
 
-fn memory_plan_in(root: &Path) -> MemoryPlan {
-    let ulimit = soft_limit(Resource::Data).min(soft_limit(Resource::As));
-    MemoryPlan { physical: memory_bytes(root), physical_max: memory_max_bytes(root), ulimit }
+/// Returns the directory whose `proc` and `sys` describe the memory. Tests of a debug build can name their own.
+fn memory_root() -> PathBuf {
+    let of_test = if cfg!(debug_build) { std::env::var_os("APEXKV_TEST_MEMORY_ROOT") } else { None };
+    of_test.map_or_else(|| PathBuf::from("/"), PathBuf::from)
+}
+
+/// Reads the present limits on the memory of this process.
+pub(super) fn memory_limits() -> MemoryLimits {
+    memory_limits_in(&memory_root(), STATED_MEMORY.load(Relaxed))
+}
+
+fn memory_limits_in(root: &Path, stated: u64) -> MemoryLimits {
+    /// Version 1 reports the least limit of all ancestors, even if a container cannot see their directories.
+    const INHERITED: &str = "hierarchical_memory_limit";
+    let mut reader = LimitReader::default();
+    let membership = reader.text(&root.join("proc/self/cgroup")).unwrap_or_default();
+    let groups = groups_of(&membership, root, "memory");
+    let mut lowest = reader.machine_bytes(root).unwrap_or(u64::MAX);
+    let mut source = MemorySource::Machine;
+    let mut lower = |limit: Option<u64>, origin: MemorySource| {
+        if let Some(limit) = limit.filter(|limit| *limit < lowest) {
+            lowest = limit;
+            source = origin;
+        }
+        lowest
+    };
+    let mut least = |file: &str| groups.iter().filter_map(|group| reader.limit(&group.join(file))).min();
+    let max = least("memory.max");
+    let max_of_version_1 = least("memory.limit_in_bytes");
+    // Above `memory.high`, the kernel throttles a process almost to a halt.
+    let high = least("memory.high");
+    let inherited = max_of_version_1
+        .and_then(|_| groups.iter().find_map(|group| field(&reader.text(&group.join("memory.stat"))?, INHERITED)));
+    let data = soft_limit(Resource::Data);
+    let address_space = soft_limit(Resource::As);
+    let ulimit = data.min(address_space);
+
+    lower(max, MemorySource::Group("memory.max"));
+    lower(max_of_version_1, MemorySource::Group("memory.limit_in_bytes"));
+    let visible_max = lower(Some(stated), MemorySource::Flag);
+    let physical_max = lower(inherited, MemorySource::Group(INHERITED));
+    let physical = lower(high, MemorySource::Group("memory.high"));
+    lower(Some(ulimit), MemorySource::Ulimit);
+    let plan = MemoryPlan { physical, physical_max, visible_max, ulimit };
+    MemoryLimits { plan, data, address_space, source, is_complete: !reader.has_failed }
+}
+
+/// Returns the kernel's memory for the sockets of this process's cgroup, if that counts against a limit from `source`.
+pub(super) fn socket_bytes(source: MemorySource) -> Option<u64> {
+    socket_bytes_in(&memory_root(), source)
+}
+
+fn socket_bytes_in(root: &Path, source: MemorySource) -> Option<u64> {
+    let group = groups(root, "memory").into_iter().find(|group| group.join("memory.stat").exists())?;
+    // The sockets of other processes count only against a limit of the group.
+    let counts = matches!(source, MemorySource::Group(_)) || text(&group.join("cgroup.procs"))?.lines().count() == 1;
+    if counts { field(&text(&group.join("memory.stat"))?, "sock") } else { None }
 }
 
 /// Returns `u64::MAX` for a resource without a limit.
-pub(super) fn soft_limit(resource: Resource) -> u64 {
+fn soft_limit(resource: Resource) -> u64 {
     getrlimit(resource).current.unwrap_or(u64::MAX)
 }
 
 /// Returns the default memory limit of the keydir.
 pub fn index_bytes() -> u64 {
-    index_bytes_for(0)
-}
-
-/// Returns the default memory limit of a keydir that takes `loaded` bytes at startup.
-pub(crate) fn index_bytes_for(loaded: u64) -> u64 {
-    memory_plan().index_bytes(loaded)
+    memory_limits().plan.index_bytes(0)
 }
 
 /// Raises the soft limit on open files to the hard limit. If that fails, the current limit stays.
@@ -132,8 +259,7 @@ fn maps_for_clients(root: &Path, files: usize) -> (usize, String) {
 }
 
 /// Returns how many connections fit into a third of the memory, and a description of the limit with its remedy.
-fn memory_for_clients(root: &Path) -> (usize, String) {
-    let plan = memory_plan_in(root);
+fn memory_for_clients(plan: &MemoryPlan) -> (usize, String) {
     (
         plan.connections(),
         format!(
@@ -184,35 +310,16 @@ fn threads_of(root: &Path, user: u32) -> u64 {
     own.map(|process| fs::read_dir(process.path().join("task")).map_or(0, |threads| threads.count() as u64)).sum()
 }
 
-/// Like [`memory_max_bytes`], but at most `memory.high`: above it, the kernel throttles a process almost to a halt.
-fn memory_bytes(root: &Path) -> u64 {
-    let limits = groups(root, "memory").into_iter().filter_map(|group| number(&group.join("memory.high")));
-    limits.fold(memory_max_bytes(root), u64::min)
-}
-
-/// Returns the machine's memory or the cgroup's hard limit, whichever is lower.
-fn memory_max_bytes(root: &Path) -> u64 {
-    let mut lowest = memory_of_machine(root).unwrap_or(u64::MAX);
-    for group in groups(root, "memory") {
-        for file in ["memory.max", "memory.limit_in_bytes"] {
-            if let Some(limit) = number(&group.join(file)) {
-                lowest = lowest.min(limit);
-            }
-        }
-    }
-    lowest
-}
-
-fn memory_of_machine(root: &Path) -> Option<u64> {
-    let kilobytes: u64 = text(&root.join("proc/meminfo"))?.split_whitespace().nth(1)?.parse().ok()?;
-    Some(kilobytes << 10)
-}
-
 /// Returns the directories of the cgroups (v1 or v2) that limit this process, including all ancestors, whose limits
 /// apply too. In a container, the outermost directory is often the container's own.
 fn groups(root: &Path, controller: &str) -> Vec<PathBuf> {
+    groups_of(&text(&root.join("proc/self/cgroup")).unwrap_or_default(), root, controller)
+}
+
+/// Like [`groups`], for the given text of `/proc/self/cgroup`.
+fn groups_of(membership: &str, root: &Path, controller: &str) -> Vec<PathBuf> {
     let mut folders = Vec::new();
-    for line in text(&root.join("proc/self/cgroup")).unwrap_or_default().lines() {
+    for line in membership.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let Some(controllers) = fields.next() else { continue };
         let Some(group) = fields.next() else { continue };
@@ -225,6 +332,12 @@ fn groups(root: &Path, controller: &str) -> Vec<PathBuf> {
 
 fn text(path: &Path) -> Option<String> {
     fs::read_to_string(path).ok()
+}
+
+/// Returns the number in the line whose first word is `name`.
+fn field(text: &str, name: &str) -> Option<u64> {
+    let rest = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix([' ', '\t']))?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 /// Reads the number in a file. Returns `None` for "max".

@@ -3,6 +3,7 @@
 //! a blocking task delays no other.
 
 use crate::runtime::memory;
+use crate::runtime::memory::limit::Ceiling;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
@@ -29,7 +30,7 @@ impl WorkerTask for BoxedTask {
 
 pub(crate) struct WorkerPool<T> {
     name: &'static str,
-    threads_max: usize,
+    threads_max: Ceiling,
     state: Mutex<PoolState<T>>,
     wake: Condvar,
 }
@@ -43,10 +44,10 @@ struct PoolState<T> {
 
 impl<T: WorkerTask> WorkerPool<T> {
     /// `name` is the name of its threads.
-    pub(crate) fn new(name: &'static str, threads_max: usize) -> Arc<WorkerPool<T>> {
+    pub(crate) fn new(name: &'static str, threads_max: impl Into<Ceiling>) -> Arc<WorkerPool<T>> {
         Arc::new(WorkerPool {
             name,
-            threads_max,
+            threads_max: threads_max.into(),
             state: Mutex::new(PoolState { tasks: VecDeque::new(), threads: 0, is_waking: false }),
             wake: Condvar::new(),
         })
@@ -64,7 +65,9 @@ impl<T: WorkerTask> WorkerPool<T> {
             return;
         }
         state.is_waking = self.wake.notify_one();
-        if !state.is_waking && state.threads < self.threads_max && !memory::must_yield(state.threads * CONNECTION_STACK)
+        if !state.is_waking
+            && state.threads < self.threads_max.get()
+            && !memory::must_yield(state.threads * CONNECTION_STACK)
         {
             let workers = Arc::clone(self);
             // If no thread can be started, the tasks wait for a busy worker or for the next submission.

@@ -6,6 +6,7 @@ use crate::error::Result;
 use crate::runtime::allocator::{free_heap_bytes, release_free_memory};
 use crate::runtime::memory::{self, Claim};
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
+use crate::server::resizing::Resizer;
 use crate::service::session::SharedState;
 use crate::storage::index::store::Store;
 use std::collections::VecDeque;
@@ -24,7 +25,7 @@ const TRIM_PAUSE_FACTOR: u32 = 200;
 const TRIM_HURRY: u32 = 20;
 
 /// Enforces the memory limit from now on. The thread ends when the store is dropped.
-pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, history_limit: u64) -> Result<()> {
+pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, mut resizer: Resizer) -> Result<()> {
     release_free_memory();
     memory::enforce();
     let store = Arc::downgrade(store);
@@ -35,6 +36,8 @@ pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, history_limit
         let mut estimator = CapacityEstimator::new(margin);
         let mut trimmer = Trimmer { last: Instant::now(), pause: TRIM_PAUSE, reusable: 0, index: 0 };
         while let Some(store) = store.upgrade() {
+            resizer.poll(&store, &shared);
+            let history_limit = store.history().limit();
             let index = store.index_bytes() as i64;
             let history = store.history().bytes() as i64;
             // Deletes add to the history, and are never refused.

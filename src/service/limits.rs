@@ -2,10 +2,11 @@
 //! the native protocol are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
 use crate::runtime::memory;
+use crate::runtime::memory::limit::Ceiling;
 use crate::runtime::memory_plan::{COMMAND_MEMORY, MemoryPlan};
 use crate::storage::files::record::{MAX_LARGE_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
-use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES};
+use apexkv_client::protocol::{DEFAULT_MAX_KEY, SCAN_PAGE_BYTES};
 use std::time::Duration;
 
 // Limits for one command, transaction or script.
@@ -309,7 +310,7 @@ pub(crate) struct Limits {
     /// `--command-time`.
     pub(crate) command_time: Duration,
     /// `--command-memory`.
-    pub(crate) command_memory: usize,
+    pub(crate) command_memory: Ceiling,
     /// The size of the pieces of large strings.
     pub(crate) piece_bytes: usize,
     /// `--max-txn-ops`.
@@ -317,7 +318,7 @@ pub(crate) struct Limits {
     /// `--auth-token-ttl`.
     pub(crate) token_ttl: Duration,
     /// `--max-connections`.
-    pub(crate) connections_max: usize,
+    pub(crate) connections_max: Ceiling,
     /// At the connection limit, a client that has been idle for this long may be evicted.
     pub(crate) idle_time: Duration,
     /// `--request-timeout`: the default timeout of native requests.
@@ -365,13 +366,13 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             key_bytes_max: DEFAULT_MAX_KEY,
-            value_bytes_max: DEFAULT_MAX_VALUE,
+            value_bytes_max: MAX_VALUE as u32,
             command_time: COMMAND_TIME,
-            command_memory: COMMAND_MEMORY,
+            command_memory: Ceiling::Fixed(COMMAND_MEMORY),
             piece_bytes: PIECE_BYTES,
             txn_ops_max: ETCD_TXN_ITEMS_MAX,
             token_ttl: ETCD_TOKEN_TTL,
-            connections_max: 10_000,
+            connections_max: Ceiling::Fixed(10_000),
             idle_time: Duration::from_secs(10),
             request_timeout: Duration::from_secs(5),
             redis_timeout: Duration::from_millis(900),

@@ -198,7 +198,7 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
 fn bit_commands_refuse_more_than_a_value_holds() {
     let server = server();
     let mut client = server.connect();
-    for line in ["SETBIT k 4294967295 1", "SETBIT k 134217728 0", "BITFIELD k SET u8 0 1 INCRBY i64 #67108863 1"] {
+    for line in ["SETBIT k 4294967295 1", "SETBIT k 536870912 0", "BITFIELD k SET u8 0 1 INCRBY i64 #67108863 1"] {
         assert!(client.redis(line).starts_with("-ERR string exceeds maximum allowed size"), "{line}");
         assert_eq!(client.redis("EXISTS k"), r":0\r\n", "after {line}");
     }

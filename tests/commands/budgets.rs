@@ -21,7 +21,7 @@ fn assert_refused(reply: &Reply, remedy: &str) {
 }
 
 fn node_with_little_memory() -> MemoryNode {
-    MemoryNode::at_level(3, Limits { command_memory: 1 << 20, ..Limits::default() })
+    MemoryNode::at_level(3, Limits { command_memory: (1 << 20).into(), ..Limits::default() })
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_scan_in_a_script_follows_count_and_sees_the_changes_of_the_script() {
 
 #[test]
 fn a_geo_search_holds_only_the_best_hits() {
-    let node = MemoryNode::with(Limits { command_memory: 1 << 20, ..Limits::default() });
+    let node = MemoryNode::with(Limits { command_memory: (1 << 20).into(), ..Limits::default() });
     let mut redis = node.redis();
     for step in 0..50 {
         let members = (step * 300..(step + 1) * 300).map(|number| format!("{} 0 m{number}", f64::from(number) / 1e3));

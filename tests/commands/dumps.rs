@@ -42,7 +42,7 @@ fn a_refused_payload_leaves_the_key() {
     source.redis().pipeline(&[&format!("RPUSH list{}", " x".repeat(20_000)), "XADD stream 1 f v"]);
     assert!(source.redis().wire("DUMP stream").contains("apexkv-client export"));
     let mut payload = dump(&mut source.redis(), "list");
-    let node = MemoryNode::with(Limits { command_memory: 1 << 20, ..Limits::default() });
+    let node = MemoryNode::with(Limits { command_memory: (1 << 20).into(), ..Limits::default() });
     let redis = &mut node.redis();
     redis.run("SET copy kept");
     assert!(restore(redis, payload.clone()).contains("--command-memory"));

@@ -26,7 +26,8 @@ fn plain_commands_go_on_until_an_endless_script_is_killed() {
 
 #[test]
 fn a_script_shares_its_memory_with_its_changes() {
-    let node = MemoryNode::with(Limits { command_memory: 16 << 20, command_time: TIMEOUT, ..Limits::default() });
+    let node =
+        MemoryNode::with(Limits { command_memory: (16 << 20).into(), command_time: TIMEOUT, ..Limits::default() });
     let mut redis = node.redis();
     let mut eval = |steps: &[&str]| {
         let script = format!("local s, t = ('x'):rep(2^18), {{}} {} return 'done'", steps.join(" "));

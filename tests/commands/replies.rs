@@ -13,7 +13,7 @@ fn items(reply: Reply) -> Vec<Reply> {
 
 #[test]
 fn every_family_returns_more_bytes_than_a_command_may_hold() {
-    let node = MemoryNode::with(Limits { command_memory: 1 << 20, ..Limits::default() });
+    let node = MemoryNode::with(Limits { command_memory: (1 << 20).into(), ..Limits::default() });
     let mut redis = node.redis();
     let mut values = Vec::new();
     let mut entries = Vec::new();
@@ -47,7 +47,7 @@ fn every_family_returns_more_bytes_than_a_command_may_hold() {
 
 #[test]
 fn a_reply_that_exceeds_the_output_share_holds_up_nobody_and_is_delivered() {
-    let limits = Limits { command_memory: 32 << 20, stall_time: TIMEOUT, ..Limits::default() };
+    let limits = Limits { command_memory: (32 << 20).into(), stall_time: TIMEOUT, ..Limits::default() };
     let memory = ClientMemory::new(16 << 20);
     let node = MemoryNode::with_memory(2, limits, memory.clone());
     let script = "redis.call('incr', 'runs') local s, t = ('x'):rep(2^20), {} for i = 1, 24 do t[i] = s end return t";

@@ -15,7 +15,7 @@ pub(crate) type Facts = BTreeSet<String>;
 const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
 /// Defaults of limits that were raised on purpose. Whatever succeeded within them still does.
-const RAISED: [&str; 1] = ["--redis-timeout defaults to 900ms"];
+const RAISED: [&str; 2] = ["--redis-timeout defaults to 900ms", "--max-value-bytes defaults to 16MiB"];
 
 /// Fails unless `collect` finds each fact that any release had for `program`. Their lists are `STEM-RELEASE.txt`, and
 /// each holds what its release has added.

@@ -151,7 +151,7 @@ def the_connection_survives_wrong_shapes():
 
 def lengths_over_the_limits_and_wrong_checksums_close_the_connection():
     for what, frame in {
-        "KeyLen": struct.pack("<BII", SET, (64 << 10) + 1, 0), "ValLen": struct.pack("<BII", SET, 1, (16 << 20) + 9),
+        "KeyLen": struct.pack("<BII", SET, (64 << 10) + 1, 0), "ValLen": struct.pack("<BII", SET, 1, (64 << 20) + 9),
         "both": struct.pack("<BII", 31, 2**32 - 1, 2**32 - 1), "of an extended frame": b"\x82" + bytes(3) + b"\xff" + bytes(36),
     }.items():
         answer, lives = exchange(frame)

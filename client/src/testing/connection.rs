@@ -5,7 +5,7 @@ use super::node::{NO_LEADER, Node, State};
 use super::reply::Reply;
 use crate::protocol::coordination::WATCH;
 use crate::protocol::{
-    Command, DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, EXTENDED, EXTENDED_REQUEST_HEADER, REQUEST_HEADER, RequestHeader,
+    Command, DEFAULT_MAX_KEY, EXTENDED, EXTENDED_REQUEST_HEADER, LARGEST_VALUE, REQUEST_HEADER, RequestHeader,
 };
 use crate::protocol::{Status, encode_raw_response, encode_response, request_crc};
 use std::io::{self, BufReader, Read, Write};
@@ -50,7 +50,7 @@ impl Connection<'_> {
             }
             let header = RequestHeader::parse(&frame).ok_or(io::ErrorKind::UnexpectedEof)?;
             let id = header.extension.map(|extension| extension.request_id);
-            if header.key_length > DEFAULT_MAX_KEY || header.value_length > DEFAULT_MAX_VALUE + 8 {
+            if header.key_length > DEFAULT_MAX_KEY || header.value_length as usize > LARGEST_VALUE + 8 {
                 return self.reply(id, |_| Some(Reply::bad_request("the key or the value exceeds the limits")));
             }
             frame.resize(header.frame_bytes(), 0);

@@ -3,9 +3,7 @@
 
 use super::reply::{Reply, random};
 use crate::protocol::coordination::{GONE, LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASE_TTL_MIN, LEASED};
-use crate::protocol::{
-    AUTH_LOGIN, Command, DEFAULT_MAX_VALUE, MAX_PING, NOT_SENT, PROTOCOL_VERSION, SCAN_DEFAULT_LIMIT,
-};
+use crate::protocol::{AUTH_LOGIN, Command, LARGEST_VALUE, MAX_PING, NOT_SENT, PROTOCOL_VERSION, SCAN_DEFAULT_LIMIT};
 use crate::protocol::{
     SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS,
 };
@@ -96,7 +94,7 @@ impl MemoryStore {
         }
         let is_value_allowed = match command {
             Command::Get | Command::Getv | Command::Del | Command::Status => value.is_empty(),
-            Command::Set => value.len() <= DEFAULT_MAX_VALUE as usize,
+            Command::Set => value.len() <= LARGEST_VALUE,
             _ => true,
         };
         if !is_value_allowed {

@@ -4,7 +4,6 @@ use crate::admin::margin::Impairment;
 use crate::replica::hold::Obstacle;
 use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
-use crate::runtime::system;
 use crate::service::cluster::archivers::ArchivePosition;
 use std::time::Duration;
 
@@ -109,7 +108,7 @@ impl Trends {
         self.leader_changes.sample(second);
         self.archives = second.archives;
         self.memory_in_use = memory::resident_bytes().unwrap_or(0);
-        self.memory_limit = system::memory();
+        self.memory_limit = memory::plan().physical;
         self
     }
 }

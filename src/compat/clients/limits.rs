@@ -91,7 +91,7 @@ impl ClientLimits {
             piece_bytes: Limits::default().piece_bytes,
             txn_ops_max: Limits::default().txn_ops_max,
             token_ttl: Limits::default().token_ttl,
-            connections_max: self.connections_max,
+            connections_max: self.connections_max.into(),
             idle_time: self.idle_time,
             request_timeout: self.request_timeout,
             redis_timeout: self.redis_timeout,
@@ -137,7 +137,7 @@ impl Default for ClientLimits {
         ClientLimits {
             key_bytes_max: limits.key_bytes_max,
             value_bytes_max: limits.value_bytes_max,
-            connections_max: limits.connections_max,
+            connections_max: limits.connections_max.get(),
             idle_time: limits.idle_time,
             request_timeout: limits.request_timeout,
             redis_timeout: limits.redis_timeout,

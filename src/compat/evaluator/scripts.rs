@@ -37,7 +37,7 @@ pub struct Call<'a> {
 pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
     let keys: Vec<&[u8]> = call.keys.iter().map(Vec::as_slice).collect();
     let arguments: Vec<&[u8]> = call.arguments.iter().map(Vec::as_slice).collect();
-    let memory = Limits::default().command_memory;
+    let memory = Limits::default().command_memory.get();
     let command = |args: Args<'_>| {
         let args: Vec<_> = args.from(0).map(<[u8]>::to_vec).collect();
         let value = (call.command)(&args).map_err(Halt::into_stop)?;

@@ -3,6 +3,8 @@
 use crate::config::{parse_duration, parse_size};
 use crate::error::{Error, Result};
 use crate::runtime::memory;
+use crate::runtime::memory::limit::{self, Ceiling};
+use crate::runtime::memory_plan::MEMORY_MIN;
 use crate::storage::index::history::HISTORY_BYTES;
 use clap::Args;
 use std::ops::RangeInclusive;
@@ -49,10 +51,30 @@ pub(crate) struct LimitFlags {
     /// This memory holds the command's keys, changes, Lua values, messages and reply. A command that needs more, or
     /// more than the node has free, ends without effect.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_COMMAND_MEMORY", display_order = 29)]
-    pub(crate) command_memory: Option<u64>,
+    command_memory: Option<u64>,
+    /// Memory that this node may use [default: the limit of its machine, cgroup or ulimit]
+    ///
+    /// Set this if the node shares its memory with other programs, or cannot see its limit, as in an ECS task whose
+    /// container has no limit of its own. The flag only lowers the limit.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_MEMORY", display_order = 29)]
+    memory: Option<u64>,
 }
 
 impl LimitFlags {
+    /// Puts `--memory` into effect for this process.
+    pub(crate) fn state_memory(&self) {
+        if let Some(bytes) = self.memory {
+            limit::state(bytes);
+        }
+    }
+
+    pub(crate) fn command_memory(&self) -> Ceiling {
+        match self.command_memory {
+            Some(bytes) => Ceiling::Fixed(bytes as usize),
+            None => Ceiling::planned(|plan| plan.command_bytes() as usize),
+        }
+    }
+
     pub(super) fn history_bytes(&self, serves_etcd: bool) -> u64 {
         let bytes = if serves_etcd { ETCD_HISTORY_BYTES } else { HISTORY_BYTES };
         self.history_bytes.unwrap_or_else(|| bytes.min(memory::plan().history_bytes_max(serves_etcd)))
@@ -66,6 +88,7 @@ impl LimitFlags {
             ("--history-bytes", self.history_bytes, HISTORY_BYTES_MIN),
             ("--history-disk-bytes", self.history_disk_bytes.filter(|bytes| *bytes > 0), HISTORY_BYTES_MIN),
             ("--command-memory", self.command_memory, COMMAND_MEMORY_MIN),
+            ("--memory", self.memory, MEMORY_MIN),
         ];
         for (flag, bytes, minimum) in sizes {
             if let Some(bytes) = bytes.filter(|bytes| *bytes < minimum) {

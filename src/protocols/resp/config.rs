@@ -67,7 +67,7 @@ fn fixed(limits: &Limits) -> [(&'static str, Cow<'static, str>); 9] {
         ("appendfsync", "always".into()),
         ("databases", DATABASE_COUNT.to_string().into()),
         ("timeout", "0".into()),
-        ("maxclients", limits.connections_max.to_string().into()),
+        ("maxclients", limits.connections_max.get().to_string().into()),
         ("proto-max-bulk-len", limits.value_bytes_max.to_string().into()),
         ("slowlog-max-len", slow::KEPT_MAX.to_string().into()),
     ]

@@ -196,7 +196,7 @@ fn replication(facts: &NodeInfo, is_always_master: bool) -> String {
 
 fn clients(facts: &NodeInfo, context: &Context<'_>) -> String {
     let connected = facts.clients;
-    let maximum = context.shared.limits.connections_max;
+    let maximum = context.shared.limits.connections_max.get();
     let blocked = context.shared.blocked_clients.load(Relaxed);
     format!("connected_clients:{connected}\r\nmaxclients:{maximum}\r\nblocked_clients:{blocked}\r\n")
 }

@@ -3,6 +3,7 @@
 use crate::replica::Replica;
 use crate::replica::control::Control;
 use crate::replica::snapshots::PendingInstall;
+use crate::replica::start::window_bytes;
 
 impl<C: Clone> Replica<C> {
     /// May propose an entry, so it must not run during a flush, after the staged records are frozen. The answer to a
@@ -18,6 +19,10 @@ impl<C: Clone> Replica<C> {
                 let _ = answer.try_send(verdict);
             }
             Control::ReadLeaseMessage { from, message, arrived } => self.on_read_lease_message(from, message, arrived),
+            Control::Resize { plan, index_bytes } => {
+                self.limits = self.limits.resized(&plan, index_bytes);
+                self.node.set_window_bytes(window_bytes(&plan));
+            }
             Control::Pin(request) => self.pins.push(request),
             Control::AwaitIndex(awaited) => self.awaited.push(awaited),
             Control::SnapshotProgress(peer) => self.node.note_snapshot_progress(peer),

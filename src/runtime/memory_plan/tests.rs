@@ -23,7 +23,7 @@ const OF_PHYSICAL: &[Row] = &[
     ("session", |plan| clients(plan).session as u64, mib(16, 64, 256)),
     ("watch", |plan| clients(plan).watch as u64, mib(8, 32, 128)),
     ("message", |plan| clients(plan).message as u64, mib(16, 64, 128)),
-    ("connections", |plan| plan.connections() as u64, [455, 1_820, 29_127]),
+    ("connections", |plan| plan.connections() as u64, [1_506, 6_026, 96_420]),
 ];
 
 const OF_USABLE: &[Row] = &[
@@ -72,4 +72,12 @@ fn no_share_of_unlimited_memory_overflows() {
     for (name, share, [.., large]) in OF_PHYSICAL.iter().chain(OF_USABLE) {
         assert!(share(&MemoryPlan::of(u64::MAX)) >= *large, "{name}");
     }
+}
+
+#[test]
+fn ten_thousand_idle_connections_take_under_half_of_two_gib() {
+    let plan = MemoryPlan::of(2 * GIB);
+    assert!(plan.connections() >= 10_000);
+    assert!(10_000 * plan.connection_bytes(true) < GIB as usize);
+    assert!(MemoryPlan { ulimit: GIB, ..plan }.connection_bytes(false) > CONNECTION_STACK);
 }

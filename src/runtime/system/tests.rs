@@ -19,6 +19,62 @@ fn machine(files: &Files) -> tempfile::TempDir {
     root
 }
 
+fn memory_plan_in(root: &Path) -> MemoryPlan {
+    memory_limits_in(root, u64::MAX).plan
+}
+
+#[test]
+fn a_hidden_parent_limits_the_memory_but_does_not_stop_an_index_that_has_outgrown_its_share() {
+    let machine = machine(&[
+        ("proc/self/cgroup", "4:memory:/ecs/task/container\n"),
+        ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n"),
+        ("sys/fs/cgroup/memory/memory.stat", "rss 5\nhierarchical_memory_limit 1000000\n"),
+    ]);
+    let plan = memory_plan_in(machine.path());
+    assert_eq!((plan.physical, plan.physical_max), (1_000_000, 1_000_000));
+    assert_eq!([500_000, 700_000].map(|loaded| plan.index_bytes(loaded)), [600_000, 1_000_000]);
+}
+
+#[test]
+fn the_flag_only_lowers_the_limit() {
+    let machine = machine(&[("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "2000\n")]);
+    let found = [1_000, 3_000].map(|stated| memory_limits_in(machine.path(), stated));
+    assert_eq!(found.map(|limits| limits.plan.physical), [1_000, 2_000]);
+    assert_eq!(found.map(|limits| limits.source), [MemorySource::Flag, MemorySource::Group("memory.max")]);
+}
+
+#[test]
+fn an_unreadable_limit_is_not_taken_for_no_limit() {
+    let cases = [
+        ("sys/fs/cgroup/memory.max", "max\n", true),
+        ("sys/fs/cgroup/memory.max", "", false),
+        ("sys/fs/cgroup/memory.max/is-a-directory", "", false),
+        ("proc/meminfo", "", false),
+    ];
+    for (name, content, is_complete) in cases {
+        let machine = machine(&[("proc/self/cgroup", "0::/\n"), (name, content)]);
+        assert_eq!(memory_limits_in(machine.path(), u64::MAX).is_complete, is_complete, "{name}: {content:?}");
+    }
+}
+
+#[test]
+fn the_sockets_of_a_shared_group_count_only_against_its_limit() {
+    let cases = [
+        ("1\n", MemorySource::Flag, Some(4_096)),
+        ("1\n2\n", MemorySource::Flag, None),
+        ("1\n2\n", MemorySource::Group("memory.max"), Some(4_096)),
+    ];
+    for (processes, source, expected) in cases {
+        let machine = machine(&[
+            ("proc/self/cgroup", "0::/kv\n"),
+            ("sys/fs/cgroup/memory.stat", "sock 999999\n"),
+            ("sys/fs/cgroup/kv/memory.stat", "sock_throttled 7\nsock 4096\n"),
+            ("sys/fs/cgroup/kv/cgroup.procs", processes),
+        ]);
+        assert_eq!(socket_bytes_in(machine.path(), source), expected, "{processes:?}, {source}");
+    }
+}
+
 #[test]
 fn memory_is_the_smallest_limit_of_all_groups() {
     const GROUP: &str = "0::/apps.slice/kv.service\n";
@@ -50,7 +106,7 @@ fn memory_is_the_smallest_limit_of_all_groups() {
         ),
     ];
     for (case, files, expected) in cases {
-        assert_eq!(memory_bytes(machine(files).path()), expected, "{case}");
+        assert_eq!(memory_plan_in(machine(files).path()).physical, expected, "{case}");
     }
 }
 
@@ -69,16 +125,16 @@ fn memory_high_lowers_the_budgets_but_does_not_stop_an_index_that_has_outgrown_i
         ("sys/fs/cgroup/apps/kv/memory.max", "268435456\n"),
         ("sys/fs/cgroup/apps/memory.high", "1000000\n"),
     ]);
-    assert_eq!(memory_bytes(machine.path()), 1_000_000);
+    assert_eq!(memory_plan_in(machine.path()).physical, 1_000_000);
     assert_eq!(memory_plan_in(machine.path()).index_bytes(500_000), 600_000);
     assert_eq!(memory_plan_in(machine.path()).index_bytes(700_000), 1_000_000);
-    assert_eq!(memory_for_clients(machine.path()).0, 455);
+    assert_eq!(memory_for_clients(&memory_plan_in(machine.path())).0, 1_506);
 }
 
 #[test]
 fn a_small_group_has_memory_for_few_connections() {
     let group = [("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "268435456\n")];
-    assert_eq!(memory_for_clients(machine(&group).path()).0, 455);
+    assert_eq!(memory_for_clients(&memory_plan_in(machine(&group).path())).0, 1_506);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! reads until its client is evicted. So that share is charged with only a part of it. The *excess* of all unsent
 //! replies is held to `--command-memory` instead.
 
+use crate::runtime::memory::limit::Ceiling;
 use crate::service::budgets::memory::{Reservation, Share};
 use crate::service::fault::Fault;
 
@@ -14,18 +15,22 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 4 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct ExcessMemory {
     share: Share,
-    /// The bytes of a reply that are no excess.
-    pub(in crate::service) charged_max: usize,
+    output_limit: Ceiling,
 }
 
 impl ExcessMemory {
     pub(in crate::service) fn new(share: Share, output: &Share) -> ExcessMemory {
-        ExcessMemory { share, charged_max: UNSENT_BYTES_MAX.max(output.limit() / OUTPUT_PART) }
+        ExcessMemory { share, output_limit: output.limit }
+    }
+
+    /// Returns the bytes of a reply that are no excess.
+    pub(in crate::service) fn charged_max(&self) -> usize {
+        UNSENT_BYTES_MAX.max(self.output_limit.get() / OUTPUT_PART)
     }
 
     /// Fails unless a reply of `bytes` fits beside the unsent ones.
     pub(crate) fn check(&self, bytes: usize) -> Result<(), Fault> {
-        if bytes.saturating_sub(self.charged_max) <= self.share.left() {
+        if bytes.saturating_sub(self.charged_max()) <= self.share.left() {
             return Ok(());
         }
         Err(Fault::overload(
@@ -37,7 +42,7 @@ impl ExcessMemory {
     /// Reserves the excess of a reply of `bytes`.
     pub(in crate::service) fn hold(&self, bytes: usize) -> Reservation {
         let mut reservation = self.share.reservation();
-        reservation.resize(bytes.saturating_sub(self.charged_max));
+        reservation.resize(bytes.saturating_sub(self.charged_max()));
         reservation
     }
 

@@ -4,6 +4,7 @@
 //!
 //! The budget shrinks with the node's free memory. A frame that does not fit even alone is refused after a short wait.
 
+use crate::runtime::memory::limit::Ceiling;
 use crate::runtime::memory::{self, Claim};
 use crate::service::fault::Fault;
 use crate::service::limits::ARGUMENT_OVERHEAD;
@@ -46,7 +47,7 @@ pub(crate) type FrameId = u64;
 /// The budget of all large receive buffers.
 #[derive(Debug)]
 pub(crate) struct InputBudget {
-    bytes: usize,
+    bytes: Ceiling,
     /// Changes only under the lock of `frames`.
     used: AtomicUsize,
     frames: Mutex<Frames>,
@@ -70,8 +71,8 @@ struct WaitingFrame {
 }
 
 impl InputBudget {
-    pub(crate) fn new(bytes: usize) -> InputBudget {
-        InputBudget { bytes, used: AtomicUsize::new(0), frames: Mutex::default() }
+    pub(crate) fn new(bytes: impl Into<Ceiling>) -> InputBudget {
+        InputBudget { bytes: bytes.into(), used: AtomicUsize::new(0), frames: Mutex::default() }
     }
 
     /// Whether more than half of the budget is used. Buffers then release all memory that they do not need.
@@ -81,7 +82,7 @@ impl InputBudget {
 
     /// Whether all buffers together may take `total` bytes.
     fn fits(&self, total: usize) -> bool {
-        total <= self.bytes && is_affordable(0, total)
+        total <= self.bytes.get() && is_affordable(0, total)
     }
 
     /// Lets a buffer grow from `held` to `wanted` bytes if this leaves half of the budget free. Never waits.
@@ -174,7 +175,7 @@ impl InputBudget {
         while let Some((&frame, &WaitingFrame { held, wanted, .. })) = frames.waiting.first_key_value() {
             let others = self.used.load(Relaxed) - held;
             let is_oldest = frames.incomplete.first() == Some(&frame);
-            let may_exceed = || is_oldest && others <= self.bytes && self.affords_oldest(frames, held, wanted);
+            let may_exceed = || is_oldest && others <= self.bytes.get() && self.affords_oldest(frames, held, wanted);
             if !self.fits(others + wanted) && !may_exceed() {
                 return;
             }

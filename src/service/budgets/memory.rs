@@ -1,4 +1,4 @@
-//! The node's memory for clients: one total, divided into four fixed shares, and two more for watches and messages.
+//! The node's memory for clients: one total, divided into four shares, and two more for watches and messages.
 //!
 //! | share | holds | when it is exhausted |
 //! |---|---|---|
@@ -14,6 +14,8 @@
 
 use crate::replica::admission::AdmissionControl;
 use crate::runtime::memory;
+use crate::runtime::memory::limit::Ceiling;
+use crate::runtime::memory_plan::ClientShares;
 use crate::service::budgets::input_budget::InputBudget;
 use crate::service::budgets::message_holders::MessageHolders;
 use std::sync::Arc;
@@ -36,16 +38,25 @@ pub(crate) struct ClientMemory {
 }
 
 impl ClientMemory {
+    /// Divides the plan's total for clients. The shares follow a change of the memory.
+    pub(crate) fn planned() -> ClientMemory {
+        ClientMemory::with_limits(|share| Ceiling::planned(move |plan| share(plan.client_shares(plan.client_bytes()))))
+    }
+
     /// Divides `total` bytes.
+    #[cfg(test)]
     pub(crate) fn new(total: usize) -> ClientMemory {
-        let shares = memory::plan().client_shares(total);
+        ClientMemory::with_limits(|share| Ceiling::Fixed(share(memory::plan().client_shares(total))))
+    }
+
+    fn with_limits(limit: impl Fn(fn(ClientShares) -> usize) -> Ceiling) -> ClientMemory {
         ClientMemory {
-            input: Arc::new(InputBudget::new(shares.input)),
-            in_flight: Arc::new(AdmissionControl::new(shares.in_flight)),
-            output: Share::new(shares.output, Arc::default()),
-            session: Share::new(shares.session, Arc::default()),
-            watch: Share::new(shares.watch, Arc::default()),
-            message: Share::new(shares.message, Arc::default()),
+            input: Arc::new(InputBudget::new(limit(|shares| shares.input))),
+            in_flight: Arc::new(AdmissionControl::new(limit(|shares| shares.in_flight))),
+            output: Share::new(limit(|shares| shares.output), Arc::default()),
+            session: Share::new(limit(|shares| shares.session), Arc::default()),
+            watch: Share::new(limit(|shares| shares.watch), Arc::default()),
+            message: Share::new(limit(|shares| shares.message), Arc::default()),
             message_holders: Arc::default(),
         }
     }
@@ -62,17 +73,22 @@ impl ClientMemory {
 /// A share without a wait queue: a counter and its limit.
 #[derive(Clone, Debug)]
 pub(crate) struct Share {
-    limit: usize,
+    pub(super) limit: Ceiling,
     used: Arc<AtomicUsize>,
 }
 
 impl Share {
-    pub(crate) fn new(limit: usize, used: Arc<AtomicUsize>) -> Share {
-        Share { limit, used }
+    pub(crate) fn new(limit: impl Into<Ceiling>, used: Arc<AtomicUsize>) -> Share {
+        Share { limit: limit.into(), used }
+    }
+
+    /// Returns a separate share, whose limit is a [part](Ceiling::part) of this share's limit.
+    pub(crate) fn separate_part(&self, divisor: usize) -> Share {
+        Share::new(self.limit.part(divisor), Arc::default())
     }
 
     pub(crate) fn limit(&self) -> usize {
-        self.limit
+        self.limit.get()
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {
@@ -87,12 +103,12 @@ impl Share {
 
     /// Returns the limit, which is lower while the node is short of memory.
     fn present_limit(&self, used: usize) -> usize {
-        if memory::must_yield(used) { self.limit.min(memory::floor()) } else { self.limit }
+        if memory::must_yield(used) { self.limit().min(memory::floor()) } else { self.limit() }
     }
 
     /// Returns the bytes that are not in use.
     pub(in crate::service) fn left(&self) -> usize {
-        self.limit.saturating_sub(self.used.load(Relaxed))
+        self.limit().saturating_sub(self.used.load(Relaxed))
     }
 
     /// Returns an empty reservation.
@@ -127,7 +143,7 @@ impl Reservation {
     /// Adds `bytes` if they fit into the share, and returns whether they did.
     pub(crate) fn try_grow(&mut self, bytes: usize) -> bool {
         self.resize(self.bytes + bytes);
-        let is_spared = self.bytes <= SPARED_BYTES && self.share.used.load(Relaxed) <= self.share.limit;
+        let is_spared = self.bytes <= SPARED_BYTES && self.share.used.load(Relaxed) <= self.share.limit();
         let fits = is_spared || !self.share.is_exhausted();
         if !fits {
             self.resize(self.bytes - bytes);

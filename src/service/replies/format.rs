@@ -247,7 +247,7 @@ impl Encoded {
         let start = self.bytes.len();
         let streamed = match self.encode(format, reply, None) {
             Some(streamed) => streamed,
-            None if self.bytes.len() - start <= streamer.excess.charged_max => return,
+            None if self.bytes.len() - start <= streamer.excess.charged_max() => return,
             None => {
                 // The reply keeps the buffer, because a copy might not fit into memory.
                 let earlier = self.bytes.drain(..start).collect();

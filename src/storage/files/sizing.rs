@@ -1,7 +1,8 @@
 //! How the memory of a node bounds its files and its log. Hints, merges, snapshots and scrubs hold the hint of a whole
 //! file in memory, and the hint of a segment with small values is about as long as the segment.
 
-use crate::runtime::memory_plan::MemoryPlan;
+use crate::runtime::memory::limit::Ceiling;
+use crate::runtime::memory_plan::{MEMORY_MIN, MemoryPlan};
 
 /// A segment holds at least one full append. Tests have smaller appends.
 const SEGMENT_STEP: u64 = if cfg!(test) { 8 << 10 } else { 1 << 20 };
@@ -10,7 +11,7 @@ const SEGMENT_STEP: u64 = if cfg!(test) { 8 << 10 } else { 1 << 20 };
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizing {
     /// The usable memory of the node.
-    pub(crate) memory_bytes: u64,
+    pub(crate) memory_bytes: Ceiling,
     /// Whether `--segment-bytes` is set.
     pub(crate) has_fixed_segments: bool,
 }
@@ -19,11 +20,16 @@ impl Sizing {
     pub(crate) const UNLIMITED: Sizing = Sizing::of(u64::MAX);
 
     pub(crate) const fn of(memory_bytes: u64) -> Sizing {
-        Sizing { memory_bytes, has_fixed_segments: false }
+        Sizing { memory_bytes: Ceiling::Fixed(memory_bytes as usize), has_fixed_segments: false }
+    }
+
+    /// Returns the sizing of a running node, whose new files follow a change of the memory.
+    pub(crate) fn planned(has_fixed_segments: bool) -> Sizing {
+        Sizing { memory_bytes: Ceiling::planned(|plan| plan.usable().max(MEMORY_MIN) as usize), has_fixed_segments }
     }
 
     pub(crate) fn plan(self) -> MemoryPlan {
-        MemoryPlan::of(self.memory_bytes)
+        MemoryPlan::of(self.memory_bytes.get() as u64)
     }
 
     /// A data file ends once its hint has this size.

@@ -295,6 +295,10 @@ impl History {
         self.limit.store(bytes, Relaxed);
     }
 
+    pub(crate) fn limit(&self) -> u64 {
+        self.limit.load(Relaxed)
+    }
+
     /// Visits the changes of the revisions `first ..= last` in order, until `visit` breaks. `last` must be applied. May
     /// fail after some visits, but never in the middle of a revision.
     pub(crate) fn read(

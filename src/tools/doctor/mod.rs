@@ -41,6 +41,7 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
     };
     let findings = match RunningCheck::start("the settings", read)?.wait(Instant::now() + TIMEOUT) {
         Ok(Ok((config, warnings, settings))) => {
+            settings.groups().limits.state_memory();
             let etcd = settings.etcd(&config);
             let warnings = misspelt_variables()
                 .into_iter()

@@ -154,7 +154,7 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
 
 #[test]
 fn large_values_and_unread_replies_do_not_hold_up_other_clients_of_a_follower() {
-    let cluster = Cluster::for_redis(3, &["--max-value-bytes", "32MiB"]);
+    let cluster = Cluster::for_redis(3, &[]);
     let follower = &cluster.nodes[(cluster.wait_leader().0 + 1) % 3];
     let (mut neighbour, mut count) = (follower.redis(), 0);
     let mut serve_neighbour = || {

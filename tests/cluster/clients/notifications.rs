@@ -105,7 +105,7 @@ fn a_new_cluster_sends_the_events_of_redis() {
     let subscriber = &mut subscribed_to_all(follower.redis());
     let mut redis = follower.redis();
     assert_eq!(redis.run("CONFIG SET notify-keyspace-events KA"), Reply::ok());
-    let aborted = "redis.call('incr', 'a') redis.call('set', 'b', string.rep('x', 2^24 + 1))";
+    let aborted = "redis.call('incr', 'a') redis.call('set', 'b', string.rep(string.rep('x', 2^13), 2^13 + 1))";
     assert!(redis.call(&["EVAL", aborted, "0"]).expect("a reply").is_error("ERR"));
     cluster.transfer_to(1 - leader);
     redis.transact(&["RPUSH l v", "PEXPIRE l 1"]);

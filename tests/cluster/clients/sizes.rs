@@ -53,7 +53,7 @@ fn a_value_larger_than_a_segment_is_kept_and_outlives_a_lowered_limit() {
     let mut client = cluster.client(Duration::from_secs(60));
     let (largest, large) = (pattern(16 << 20, 1), pattern(3 << 20, 2));
     client.set(b"small before", b"1").expect("the cluster works");
-    client.set(b"largest", &largest).expect("16 MiB is the default limit");
+    client.set(b"largest", &largest).expect("16 MiB is within the limit");
     client.set(b"large", &large).expect("3 MiB is within the limit");
     client.set(b"small after", b"2").expect("the cluster works");
     assert!(client.get(b"largest").expect("readable") == Some(largest.clone()), "the largest value comes back changed");

@@ -15,6 +15,7 @@
 //! | `forwarding` | how a broken forwarding link is reported |
 //! | `problems` | how a full index, a read-only cluster and a lost majority are reported, and that the advice works |
 //! | `memory` | nodes under `ulimit`; memory that goes back to the system |
+//! | `memory_limit` | a limit that changes, is hidden or is stated; the connections and values that fit |
 //! | `load` | which commands, clients and keys cause the load |
 //! | `slow` | how slow requests are reported |
 //! | `doctor` | `apexkv doctor`, before the first start and beside a running node |
@@ -29,6 +30,7 @@ mod health;
 mod load;
 mod margin;
 mod memory;
+mod memory_limit;
 mod problems;
 mod quantities;
 mod settings;

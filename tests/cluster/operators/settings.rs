@@ -41,7 +41,7 @@ fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
         ("max-connections", "max-connections = 10000 # default", ("7", "7"), ("8", "8"), ("9", "9")),
         (
             "max-value-bytes",
-            "max-value-bytes = \"16MiB\" # default",
+            "max-value-bytes = \"64MiB\" # default",
             ("1_024", "1024"),
             ("2MiB", "\"2MiB\""),
             ("3MB", "\"3MB\""),

@@ -29,6 +29,7 @@ fn wrong_flags_end_with_exit_code_2_and_the_flag_s_name() {
         (&["--election-timeout", "150"], &["--election-timeout", "unit"]),
         (&["--election-timeout", "10ms"], &["--election-timeout"]),
         (&["--heartbeat-interval", "100ms"], &["--election-timeout", "--heartbeat-interval"]),
+        (&["--memory", "512"], &["--memory", "unit"]),
         (&["--max-value-bytes", "1GiB"], &["--max-value-bytes"]),
         (&["--max-connections", "0"], &["--max-connections"]),
         (&["--listen-client", &id], &["--listen-client"]),

@@ -387,7 +387,7 @@ pub(crate) fn start(world: &World, node: usize, seed: u64) -> Result<StartOutcom
         // A small node: its data files end after a few dozen keys, and its log retains about 200 entries.
         // Long keys need more memory for that, or each would get a file of its own.
         let key_bytes = plan.scarcity.map_or(0, |scarcity| scarcity.key_bytes as u64).max(32);
-        directory.sizing = Sizing { memory_bytes: 2_048 * key_bytes, has_fixed_segments: true };
+        directory.sizing = Sizing { has_fixed_segments: true, ..Sizing::of(2_048 * key_bytes) };
     }
     let options = Options { segment_bytes: plan.segment_bytes, reserve_bytes: plan.reserve_bytes };
     let known_members = KnownMembers::new(bootstrap, directory.seen()?);

@@ -143,7 +143,7 @@ impl<'a> Scanner<'a> {
             unclocked: 0,
             reservation: None,
             // The encoded reply is a second copy.
-            memory_max: limits.command_memory.min(memory::for_command() / 2),
+            memory_max: limits.command_memory.get().min(memory::for_command() / 2),
             held: 0,
         }
     }

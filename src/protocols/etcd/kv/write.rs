@@ -203,7 +203,7 @@ fn propose(
         Err(Halt::OverBudget | Halt::OutOfTime) => {
             Err(Stop::beyond_limit("the call takes longer than --command-time; use smaller ranges"))
         }
-        Err(Halt::NoMemory) if memory::for_command() / 2 < txn.shared.limits.command_memory => {
+        Err(Halt::NoMemory) if memory::for_command() / 2 < txn.shared.limits.command_memory.get() => {
             let text = "the call needs more memory than the node has free; use smaller ranges, or add memory";
             Ok(Err(Status::new(Code::ResourceExhausted, text)))
         }

@@ -47,8 +47,7 @@ pub(crate) struct Services {
 impl Services {
     pub(crate) fn new(host: Arc<Host>) -> Arc<Services> {
         let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
-        let unauthenticated =
-            Share::new(host.node.outlet.memory.session.limit() / ETCD_UNAUTHENTICATED_PART, Arc::default());
+        let unauthenticated = host.node.outlet.memory.session.separate_part(ETCD_UNAUTHENTICATED_PART);
         let tokens = Arc::new(Tokens::new(host.node.shared.limits.token_ttl));
         Arc::new(Services {
             host,
