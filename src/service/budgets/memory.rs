@@ -44,7 +44,7 @@ impl ClientMemory {
     }
 
     /// Divides `total` bytes.
-    #[cfg(test)]
+    #[cfg(any(test, fuzzing))]
     pub(crate) fn new(total: usize) -> ClientMemory {
         ClientMemory::with_limits(|share| Ceiling::Fixed(share(memory::plan().client_shares(total))))
     }

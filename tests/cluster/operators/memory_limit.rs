@@ -1,7 +1,8 @@
 //! A node finds its limit on the memory, follows a change, and uses the memory. The nodes read the files of their
 //! cgroup from a directory of the test, so the kernel enforces nothing.
 
-use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, Node};
+use crate::harness::node::Node;
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS};
 use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
 use std::fs;
