@@ -7,6 +7,8 @@ use crate::admin::status::{ClusterHandles, StatusView};
 use crate::raft::RoleName;
 use crate::replica::position::Position;
 use crate::runtime::clocks::wall_clock_offset;
+use crate::runtime::grants::account::{Totals, totals};
+use crate::runtime::grants::audit;
 use crate::runtime::log_output;
 use crate::service::cluster::archivers;
 use crate::service::cluster::clock::machine_time;
@@ -66,8 +68,23 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     let revision = option_env!("APEXKV_REVISION").unwrap_or("unknown");
     let build = format!("build_info{{version=\"{version}\",revision=\"{}\"}}", label(revision));
     text.gauge(&build, "Version and revision of this node.", 1.0);
+    add_grants(&mut text);
     add_process(&mut text, status);
     text.finish()
+}
+
+fn add_grants(text: &mut MetricsText) {
+    let Totals { granted_bytes, waiters, waits } = totals();
+    text.gauge("memory_granted_bytes", "Free memory that is promised to running work.", granted_bytes as f64);
+    text.gauge("memory_waiters", "Requests and other work that wait for memory.", waiters as f64);
+    text.counter("memory_waits_total", "Times that work had to wait for memory.", waits as f64);
+    if let Some(overdrafts) = audit::overdrafts() {
+        text.counter(
+            "memory_overdrafts_total",
+            "Times that work took more memory than was granted.",
+            overdrafts as f64,
+        );
+    }
 }
 
 fn add_position(text: &mut MetricsText, position: &Position, is_forked: bool) {

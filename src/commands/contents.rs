@@ -5,7 +5,7 @@ use crate::commands::streams::contents::{self as stream, StreamItem};
 use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, deadline_key};
 use crate::keyspace::collection::inline_pairs;
 use crate::replica::time::ClockSample;
-use crate::runtime::memory;
+use crate::runtime::grants::buffers;
 use crate::service::fault::Fault;
 use crate::service::replies::values::Values;
 use crate::storage::files::expiry_field::REAL;
@@ -52,7 +52,7 @@ impl PinnedData {
 
 /// Reserves memory for a value or its text.
 pub(crate) fn make_room(buffer: &mut Vec<u8>, bytes: usize) -> Result<(), Fault> {
-    memory::reserve(buffer, bytes).map_err(|_| {
+    buffers::reserve(buffer, bytes).map_err(|_| {
         Fault::overload("the node has no memory to export a large value; run one export at a time, or export a backup")
     })
 }

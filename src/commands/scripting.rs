@@ -158,16 +158,19 @@ pub(super) fn run_lua(
     let shared = txn.shared;
     let budget = *txn.meter()?.budget();
     let must_stop = shared.running_script.begin(txn.permissions, Instant::now());
-    let mut host = TxnHost { txn, read_only, find, held_bytes: 0, polls: 0 };
+    let mut host = TxnHost { txn, read_only, find, polls: 0 };
     let result = run(Invocation { keys, arguments, budget, must_stop, host: &mut host });
-    let held_bytes = host.held_bytes;
-    txn.meter()?.release(held_bytes);
+    txn.meter()?.release_heap();
     shared.running_script.end().map_err(Stop::Abort)?;
     match result {
         Ok(Reply::Error(fault)) if RESERVED_CODES.iter().any(|code| fault.text.starts_with(code)) => {
             Ok(Fault::from(fault.text.into_owned()).into())
         }
-        Ok(reply) => Ok(reply),
+        Ok(reply) => {
+            // The encoded reply is another copy.
+            txn.meter()?.expect(reply.memory())?;
+            Ok(reply)
+        }
         Err(ScriptStop::Command(stop)) => Err(stop),
         Err(ScriptStop::Memory) => Err(txn.meter()?.out_of_memory()),
         Err(ScriptStop::Time) => {
@@ -184,8 +187,6 @@ struct TxnHost<'a, 't> {
     txn: &'a mut Txn<'t>,
     read_only: bool,
     find: Find,
-    /// The bytes that the meter holds for the script.
-    held_bytes: usize,
     polls: u64,
 }
 
@@ -204,14 +205,7 @@ impl ScriptHost for TxnHost<'_, '_> {
     }
 
     fn memory_limit(&mut self, used: usize) -> usize {
-        let meter = self.txn.meter().expect("a script runs in the executor");
-        if used <= self.held_bytes {
-            meter.release(self.held_bytes - used);
-            self.held_bytes = used;
-        } else if meter.hold(used - self.held_bytes).is_ok() {
-            self.held_bytes = used;
-        }
-        self.held_bytes.saturating_add(meter.memory_left())
+        self.txn.meter().expect("a script runs in the executor").resize_heap(used)
     }
 }
 

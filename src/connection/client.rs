@@ -10,9 +10,10 @@ use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
 use crate::forward::outbound::Outbound;
 use crate::forward::verdict::{RequestKind, Verdict};
-use crate::keyspace::command::flags::{LOGIN, TAKES};
+use crate::keyspace::command::flags::{BLIND, LOGIN, TAKES};
 use crate::runtime::bell::BellListener;
-use crate::service::budgets::input_budget::may_forward;
+use crate::runtime::grants::step::{self, Step};
+use crate::runtime::memory;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::BULK_BYTES;
 use crate::service::pubsub::{Leader, Subscriptions};
@@ -380,6 +381,7 @@ impl ConnectedClient {
         if self.has_ended {
             return Ok(requests.len());
         }
+        let _step = Step::begin();
         let count = self.run_first(protocol, requests, is_resend)?;
         if protocol.has_retryable_refusals() {
             self.recent_writes += count_writes(&requests[..count]);
@@ -397,6 +399,8 @@ impl ConnectedClient {
         // With less time, a write would end as UNKNOWN.
         let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
         let mut is_delayed = is_resend;
+        let mut has_waited_for_grant = false;
+        let mut refusal = None;
         while !(is_delayed && self.is_abandoned(first)) {
             let is_forwardable = self.pipeline.scope == Scope::Forwardable && first.done().is_none();
             let route = if is_forwardable { self.host.route() } else { Route::Local(0) };
@@ -417,18 +421,29 @@ impl ConnectedClient {
                     Err(Interrupt::NotLeading) if is_forwardable => {}
                     Err(Interrupt::NotLeading) => break,
                 },
-                Route::Link(..) if !may_forward(first.memory()) => self.history.is_congested = true,
                 Route::Link(link, term) => {
-                    if !first.writes()
+                    if (!first.writes() || (!first.has(BLIND) && memory::is_short()))
                         && let Err(fault) = self.pipeline.wait_for_memory(first.timeout_ms)?
                     {
                         return Ok(self.pipeline.answer(&requests[..1], fault));
                     }
-                    match self.read_here(&link, requests, min_time) {
+                    let read = if has_waited_for_grant { None } else { self.read_here(&link, requests, min_time) };
+                    match read {
                         // The route may have changed meanwhile.
                         Some(0) => continue,
                         Some(count) => return Ok(count),
                         None => {}
+                    }
+                    let (claim, bytes) = ForwardedBatch::demand(requests);
+                    if step::try_cover(claim, bytes).is_err() {
+                        self.history.is_congested = true;
+                        if let Err(shortage) = step::cover(claim, bytes, self.pipeline.time_left(first.timeout_ms)) {
+                            refusal = Some(Fault::from(shortage));
+                            break;
+                        }
+                        has_waited_for_grant = true;
+                        is_delayed = true;
+                        continue;
                     }
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| {
                         protocol.encode(request, with_scripts, out)
@@ -464,7 +479,7 @@ impl ConnectedClient {
         let fault = if is_resend && RequestKind::of(first, false).verdict_if_repeatable(false) == Verdict::Unknown {
             Fault::new(FaultKind::Unknown, "")
         } else if is_congested {
-            Fault::overload(CONGESTED)
+            refusal.unwrap_or_else(|| Fault::overload(CONGESTED))
         } else if first.has(LOGIN) && self.pipeline.scope == Scope::Forwardable {
             // Libraries take any error for a wrong password, but try again if the node seems to be down.
             self.has_ended = true;
@@ -487,6 +502,7 @@ impl ConnectedClient {
         if self.history.has_gap || !follower_read::takes(requests) {
             return None;
         }
+        step::pause();
         let may_wait = || self.pipeline.time_left(requests[0].timeout_ms) > min_time;
         let (count, needs_leader) = match link.read_points.join()?.wait(may_wait) {
             Some(point) => follower_read::answer(&mut self.pipeline, requests, &self.sender, point),
@@ -500,6 +516,7 @@ impl ConnectedClient {
 
     fn back_off(&mut self, timeout_ms: u32) {
         let pause = if self.history.is_congested { CONGESTION_BACKOFF } else { self.backoff };
+        step::pause();
         std::thread::sleep(pause.min(self.pipeline.time_left(timeout_ms)));
         self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
     }

@@ -5,6 +5,8 @@
 use crate::connection::handle::Transport;
 use crate::connection::socket::ClientSocket;
 use crate::connection::tls::Decryptor;
+use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
+use crate::runtime::memory::{self, Claim};
 use crate::service::budgets::input_budget::{FREE_BYTES, FrameId, InputBudget};
 use rustix::io::Errno;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ pub(crate) const IDLE_BYTES: usize = 16 << 10;
 const PIPELINE_BYTES: usize = 256 << 10;
 /// A larger buffer is freed as soon as it is empty, not only when the connection is idle.
 const KEEP_BYTES: usize = 1 << 20;
+/// The unfilled part of a buffer holds a grant, so a large buffer grows in such steps.
+const GROWTH_MAX: usize = 4 << 20;
 
 /// A buffer of received bytes, of which a prefix has been consumed.
 pub(crate) struct ReceiveBuffer {
@@ -27,13 +31,26 @@ pub(crate) struct ReceiveBuffer {
     held: usize,
     /// The id of the first frame, if it had to queue for memory because the budget was scarce.
     queued_frame: Option<FrameId>,
+    /// Covers the capacity that has not been written to.
+    grant: Option<Grant>,
+    has_waited_for_grant: bool,
     /// Set if the connection uses TLS.
     decryptor: Option<Decryptor>,
 }
 
 impl ReceiveBuffer {
     pub(crate) fn new(transport: Arc<Transport>, budget: Arc<InputBudget>) -> ReceiveBuffer {
-        ReceiveBuffer { transport, bytes: Vec::new(), used: 0, budget, held: 0, queued_frame: None, decryptor: None }
+        ReceiveBuffer {
+            transport,
+            bytes: Vec::new(),
+            used: 0,
+            budget,
+            held: 0,
+            queued_frame: None,
+            grant: None,
+            has_waited_for_grant: false,
+            decryptor: None,
+        }
     }
 
     pub(crate) fn socket(&self) -> &ClientSocket {
@@ -57,7 +74,14 @@ impl ReceiveBuffer {
         self.used += count;
         assert!(self.used <= self.bytes.len(), "{} bytes used of {} received", self.used, self.bytes.len());
         self.end_frame();
-        if self.bytes().is_empty() && self.held > 0 && (self.held > KEEP_BYTES || self.budget.is_scarce()) {
+        if !self.is_grown() {
+            return;
+        }
+        let is_needed_elsewhere = self.held > KEEP_BYTES
+            || (self.held > 0 && self.budget.is_scarce())
+            || self.grant.as_ref().is_some_and(|grant| grant.bytes() > 0)
+            || memory::is_short();
+        if self.bytes().is_empty() && is_needed_elsewhere {
             self.free();
         }
     }
@@ -70,10 +94,14 @@ impl ReceiveBuffer {
             self.used = 0;
             self.bytes.reserve_exact(IDLE_BYTES);
         }
-        match &mut self.decryptor {
+        let received = match &mut self.decryptor {
             None => self.transport.socket.receive(&mut self.bytes),
             Some(decryptor) => decryptor.receive(&mut self.bytes),
+        };
+        if let Some(grant) = &mut self.grant {
+            grant.spend(grant.bytes().saturating_sub(self.bytes.capacity() - self.bytes.len()));
         }
+        received
     }
 
     /// Whether the client's input has ended, for a thread that waits for something else. Never blocks.
@@ -121,6 +149,10 @@ impl ReceiveBuffer {
         let needs_budget = |target: usize| target > capacity.max(FREE_BYTES);
         let doubled = 2 * if was_full { capacity } else { received };
         let mut target = doubled.clamp(IDLE_BYTES, frame_bytes.max(PIPELINE_BYTES)).max(received + 1);
+        target = target.min(received + GROWTH_MAX);
+        if memory::is_short() {
+            target = target.min(frame_bytes.max(received + 1).next_multiple_of(IDLE_BYTES));
+        }
         if needs_budget(target) && !self.budget.try_grow(self.held, target) {
             // The budget is scarce: the buffer gets only what the frame needs, in its turn.
             target = target.min(frame_bytes.max(FREE_BYTES));
@@ -132,13 +164,30 @@ impl ReceiveBuffer {
             self.held = target;
             *self.transport.charged_budget.lock() = Some(Arc::clone(&self.budget));
         }
-        self.bytes.reserve_exact(target.saturating_sub(received));
-        true
+        if target > capacity.max(IDLE_BYTES) && !self.take_grant(target - received, deadline) {
+            return false;
+        }
+        self.bytes.try_reserve_exact(target.saturating_sub(received)).is_ok()
     }
 
-    /// Whether the first frame had to queue for memory because the budget was scarce.
+    fn take_grant(&mut self, bytes: usize, deadline: Instant) -> bool {
+        self.grant = None;
+        self.grant = Grant::try_take(Claim::Input, bytes).ok();
+        if self.grant.is_none() {
+            self.has_waited_for_grant = true;
+            let mut timeout = deadline.saturating_duration_since(Instant::now());
+            if self.held > KEEP_BYTES {
+                // The frame holds memory that others need, and its deadline has grown with its length.
+                timeout = timeout.min(LASTING_SHORTAGE);
+            }
+            self.grant = Grant::take(Claim::Input, bytes, timeout).ok();
+        }
+        self.grant.is_some()
+    }
+
+    /// Whether the first frame had to queue for the budget or for a grant.
     pub(crate) fn has_queued_for_memory(&self) -> bool {
-        self.queued_frame.is_some()
+        self.queued_frame.is_some() || self.has_waited_for_grant
     }
 
     /// Whether the buffer holds more memory than an idle connection should.
@@ -158,6 +207,7 @@ impl ReceiveBuffer {
 
     fn free(&mut self) {
         self.bytes = Vec::new();
+        self.grant = None;
         self.used = 0;
         if self.held > 0 {
             self.budget.release(self.held);
@@ -167,6 +217,7 @@ impl ReceiveBuffer {
     }
 
     fn end_frame(&mut self) {
+        self.has_waited_for_grant = false;
         if let Some(frame) = self.queued_frame.take() {
             self.budget.complete(frame);
         }

@@ -14,11 +14,12 @@ use crate::connection::tls::{self, Opening};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::net::tls::{Alpn, TLS_ONLY};
-use crate::runtime::memory;
+use crate::runtime::grants::step::{self, Step};
+use crate::runtime::memory::{self, Claim};
 use crate::service::budgets::input_budget::FREE_BYTES;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::fault::Fault;
-use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
+use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, REQUEST_STEP_BYTES, timeout_ms};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::{Closed, ReplySink};
@@ -34,6 +35,10 @@ const REQUESTS_MAX: usize = 1024;
 /// The maximum bytes of replies that a protocol may produce while decoding. Otherwise STATUS requests of 9 bytes each
 /// could turn into megabytes before the client reads anything.
 const ANSWERED_BYTES_MAX: usize = 64 << 10;
+/// So many requests are decoded together without a grant.
+const UNGRANTED_REQUESTS_MAX: usize = 32;
+/// The memory of a full batch, while it is decoded and dispatched.
+const BATCH_BYTES: usize = REQUESTS_MAX * REQUEST_STEP_BYTES;
 /// How often a paused request checks whether others need its memory.
 const FRAME_POLL: Duration = Duration::from_secs(1);
 
@@ -99,10 +104,13 @@ pub(crate) fn decode<'a>(
         if requests.len() >= REQUESTS_MAX || answered >= ANSWERED_BYTES_MAX {
             break Pause::Full;
         }
+        if requests.len() == UNGRANTED_REQUESTS_MAX && step::try_cover(Claim::Client, BATCH_BYTES).is_err() {
+            break Pause::Full;
+        }
         let (bytes, pause) = match protocol.decode(&input[used..], context) {
             Decoded::Request(request, bytes) => {
                 if requests.is_empty() {
-                    requests.reserve_exact((input.len() / bytes).min(REQUESTS_MAX / 8));
+                    requests.reserve_exact((input.len() / bytes).min(UNGRANTED_REQUESTS_MAX));
                 }
                 if let Some(metric) = request.metric() {
                     context.metrics.count_request(metric);
@@ -224,6 +232,7 @@ impl ReceiveLoop<'_> {
 
     /// Runs the next complete requests of the input.
     fn run_requests(&mut self) -> Result<Pause, Closed> {
+        let _step = Step::begin();
         let client = &mut self.client;
         let input = self.input.bytes();
         let node = client.node();

@@ -3,6 +3,7 @@
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
+use crate::runtime::grants::step;
 use crate::runtime::memory::{exceeds_reply_buffer, reply_buffer};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
@@ -60,11 +61,14 @@ impl<'a> Emitter<'a> {
         })
     }
 
+    /// Waits for the client if the replies so far are long. It precedes the evaluation of the next reply, which no
+    /// grant would cover during the wait.
+    pub(super) fn make_room(&mut self, slot: SlotId) -> Result<(), Closed> {
+        if exceeds_reply_buffer(self.bytes + self.current.bytes.len(), CHUNK_BYTES) { self.flush(slot) } else { Ok(()) }
+    }
+
     /// Adds a reply to a slot.
     pub(super) fn reply(&mut self, slot: SlotId, format: ReplyFormat, reply: Reply<'_>) -> Result<(), Closed> {
-        if exceeds_reply_buffer(self.bytes + self.current.bytes.len(), CHUNK_BYTES) {
-            self.flush(slot)?;
-        }
         let streamed = self.current.push_stored(format, &reply, self.values);
         // A head keeps every piece that is replaced later, and the streamed reply only its own.
         drop(reply);
@@ -104,6 +108,7 @@ impl<'a> Emitter<'a> {
         self.finish();
         self.pipeline.replies.wait(Wait::Front(slot))?;
         self.pipeline.replies.with(|slots| slots.fill_part(slot, std::mem::take(&mut self.current)));
+        step::pause();
         self.pipeline.wait_for_client()
     }
 

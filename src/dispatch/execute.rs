@@ -103,9 +103,7 @@ pub(super) fn run(
             number: pipeline.returnable(count),
         };
         cost += pending.cost as usize;
-        if let Some(work) = request.work() {
-            works.push((slots.len() as u64, count, work));
-        }
+        works.push((slots.len() as u64, count));
         slots.push(ReplySlot::Executed(pending, request.format));
         count += 1;
     }
@@ -123,6 +121,12 @@ pub(super) fn run(
         Ok(ticket) => ticket,
         Err(fault) => return Ok(pipeline.answer(requests, fault)),
     };
+    if let Err(fault) = pipeline.cover_copies(requests, 1, cost) {
+        return Ok(pipeline.answer(requests, fault));
+    }
+    if requests.iter().any(Request::takes_items) {
+        pipeline.replies.note_worker();
+    }
     let term = if pipeline.scope == Scope::Redirected { 0 } else { ticket.term };
     let may_restart = pipeline.term > 0 || pipeline.numbered.is_some();
     let origin = Arc::new(JobOrigin {
@@ -133,7 +137,8 @@ pub(super) fn run(
     });
     let first = pipeline.replies.next_slot();
     let mut jobs = Vec::with_capacity(works.len());
-    for (slot, at, work) in works {
+    for (slot, at) in works {
+        let work = requests[at].work().expect("its protocol has not answered it");
         let numbered = pipeline.numbered(at).map(|request| (request, requests[at].format));
         jobs.push(ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work, numbered }));
     }

@@ -7,6 +7,7 @@ use crate::dispatch::read::{PREFETCH_MIN, ReadContext};
 use crate::dispatch::request::Request;
 use crate::keyspace::command::flags::{DIRECT, LEADER, READ, WRITE};
 use crate::replica::follower_reads::ReadPoint;
+use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::replies::format::Encoded;
 use crate::service::replies::reply::Reply;
@@ -21,7 +22,7 @@ use std::time::Instant;
 /// The most stored bytes in one reply.
 const REPLY_BYTES_MAX: usize = 64 << 10;
 /// After this many bytes of replies, the client's limits are checked again.
-const BATCH_BYTES: usize = 256 << 10;
+const BATCH_BYTES: usize = 128 << 10;
 /// How many keys are prefetched.
 const PREFETCH_MAX: usize = 64;
 
@@ -47,13 +48,14 @@ pub(crate) fn answer(
     }
     let mut replies = Encoded::default();
     let mut count = 0;
+    let is_full = |replies: &Encoded| exceeds_reply_buffer(replies.bytes.len(), BATCH_BYTES);
     for read in reads {
-        if replies.bytes.len() >= BATCH_BYTES || !try_append(reader, read, point, &mut replies) {
+        if is_full(&replies) || !try_append(reader, read, point, &mut replies) {
             break;
         }
         count += 1;
     }
-    let needs_leader = count < reads.len() && replies.bytes.len() < BATCH_BYTES;
+    let needs_leader = count < reads.len() && !is_full(&replies);
     if count > 0 {
         let now = Instant::now();
         let arrived = pipeline.since.unwrap_or(now);

@@ -10,7 +10,8 @@ use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::permissions::Permissions;
 use crate::runtime::deadline::Deadline;
-use crate::runtime::memory;
+use crate::runtime::grants::step;
+use crate::runtime::memory::{self, Claim};
 use crate::service::fault::Fault;
 use crate::service::replies::format::Encoded;
 use crate::service::replies::reply::Reply;
@@ -237,6 +238,7 @@ impl Pipeline {
     pub(crate) fn wait_for_client(&mut self) -> Result<(), Closed> {
         // A link accepts the whole credit of every batch, however slowly it sends.
         while memory::is_short() && self.replies.is_link_congested() {
+            step::pause();
             std::thread::sleep(POLL_INTERVAL);
         }
         self.pause(Wait::UnsentBelow(memory::reply_buffer(self.node.shared.limits.unsent_bytes)))
@@ -353,6 +355,7 @@ impl Pipeline {
                 waiting_since = Some(Instant::now());
                 front = self.replies.with(|slots| slots.front());
             }
+            step::pause();
             admission.wait(blocked, writes, Instant::now() + left.min(5 * POLL_INTERVAL));
             let new_front =
                 self.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.front()) })?;
@@ -361,6 +364,20 @@ impl Pipeline {
             }
             front = new_front;
         }
+    }
+
+    /// Waits until the current step may make `copies` of admitted requests, and one more for the next leader. On
+    /// failure, releases their `cost`.
+    pub(super) fn cover_copies(&self, requests: &[Request<'_>], copies: usize, cost: usize) -> Result<(), Fault> {
+        let copies = copies + usize::from(self.term > 0);
+        let bytes_of = |request: &Request<'_>| request.call().map_or(0, |call| call.args.memory());
+        let bytes = copies * requests.iter().map(bytes_of).sum::<usize>();
+        let wait = |_| step::cover(Claim::Request, bytes, self.time_left(requests[0].timeout_ms));
+        let covered = step::try_cover(Claim::Request, bytes).or_else(wait);
+        if covered.is_err() {
+            self.node.outlet.memory.in_flight.release(cost);
+        }
+        Ok(covered?)
     }
 
     /// Waits while the output share is exhausted; the flusher evicts the slowest client meanwhile. The inner error is
@@ -376,6 +393,7 @@ impl Pipeline {
             if self.replies.with(|slots| slots.is_closed()) {
                 return Err(Closed);
             }
+            step::pause();
             std::thread::sleep(left.min(POLL_INTERVAL));
         }
         Ok(Ok(()))

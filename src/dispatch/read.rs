@@ -15,7 +15,7 @@ use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Scope, Ticket, WritePath};
 use crate::dispatch::request::Request;
-use crate::keyspace::command::flags::{LOGIN, PUBLISH, READ, STALE, WRITE};
+use crate::keyspace::command::flags::{LOGIN, POINT, PUBLISH, READ, STALE, WRITE};
 use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -26,9 +26,11 @@ use crate::replica::outcome::{Busy, Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
 use crate::replica::time::TIME_UNKNOWN;
+use crate::runtime::grants::account::NoMemory;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::cluster::clock::machine_time;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::{DIRECT_READ_BYTES_MAX, READ_STEP_BYTES};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Unconfirmed, Wait, fault};
@@ -60,6 +62,13 @@ impl ReadContext<'_> {
     /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a
     /// read gets here only to be denied. Returns `None` for a read of collections that must run in the executor.
     pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Option<Reply<'r>> {
+        // A write with supplied results has committed, so nothing may refuse it.
+        if !request.has(POINT)
+            && let Err(shortage) = self.cover(request)
+            && supplied.is_none()
+        {
+            return Some(Fault::from(shortage).into());
+        }
         let permissions = &self.sender.permissions;
         // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is
         // checked first. Other reads are checked after the lookup, because the value may have been written after the
@@ -78,6 +87,13 @@ impl ReadContext<'_> {
             return Some(Fault::overload(PERMISSIONS_CHANGED).into());
         }
         Some(match answer {
+            // The list of a long string's pieces takes memory.
+            Ok(reply) if request.has(POINT) && reply.stored_bytes() > DIRECT_READ_BYTES_MAX => {
+                match self.cover(request) {
+                    Ok(()) => reply,
+                    Err(shortage) => Fault::from(shortage).into(),
+                }
+            }
             Ok(reply) => reply,
             Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. })) => {
                 self.sender.principal.denial_for(fault).into()
@@ -87,6 +103,12 @@ impl ReadContext<'_> {
                 Fault::failed(format!("the command has the wrong flags in this server's table: {stop:?}")).into()
             }
         })
+    }
+
+    /// Waits until the current step may run any read, and encode its reply.
+    fn cover(self, request: &Request<'_>) -> Result<(), NoMemory> {
+        let bytes = READ_STEP_BYTES + request.call().map_or(0, |call| call.args.working_memory());
+        self.node.outlet.memory.cover_replies(bytes, self.node.shared.limits.longer_timeout())
     }
 
     fn run<'r>(self, call: &'r Call<'_>, mut supplied: Option<Outcome>) -> Option<CommandResult<'r>> {
@@ -348,14 +370,18 @@ fn fill<'r>(
     pipeline: &mut Pipeline,
     slot: SlotId,
     reader: ReadContext<'_>,
-    replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
+    mut replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
     record: impl FnOnce(usize),
 ) -> Result<usize, Interrupt> {
     let mut emitter = Emitter::new(pipeline, reader.values);
     let mut count = 0;
-    for (request, reply) in replies {
+    while let Some((request, reply)) = replies.next() {
         emitter.reply(slot, request.format, reply)?;
         count += 1;
+        let may_have_more = replies.size_hint().1 != Some(0);
+        if may_have_more {
+            emitter.make_room(slot)?;
+        }
     }
     if count > 0 {
         record(count);

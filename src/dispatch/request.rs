@@ -56,6 +56,14 @@ impl<'a> Request<'a> {
         self.action.calls().any(|call| call.command.has(flags::WRITE))
     }
 
+    /// Whether its reply may be the only copy of an item.
+    pub(crate) fn takes_items(&self) -> bool {
+        self.action.calls().any(|call| {
+            matches!(call.command.name, "lpop" | "rpop" | "lmpop" | "spop" | "zpopmin" | "zpopmax" | "zmpop" | "getdel")
+                || call.command.has(flags::TAKES)
+        })
+    }
+
     pub(crate) fn lacks_script(&self) -> bool {
         match &self.action {
             Action::Call(call) => call.lacks_script(),

@@ -7,6 +7,7 @@ use crate::dispatch::{execute, expire, read};
 use crate::keyspace::command::flags::{BLIND, LOGIN, POINT, READ, STALE};
 use crate::keyspace::txn::Stop;
 use crate::replica::permissions::Permissions;
+use crate::runtime::grants::step::Step;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::replies::reply::Reply;
 use crate::service::users::caller::Principal;
@@ -20,6 +21,7 @@ pub(crate) fn dispatch(
     requests: &[Request<'_>],
     principal: &Arc<Principal>,
 ) -> Result<usize, Interrupt> {
+    let _step = Step::begin();
     let count = choose_path(pipeline, requests, principal)?;
     pipeline.number += count as u64;
     Ok(count)

@@ -14,8 +14,11 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{self, ClientBatch};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
+use crate::runtime::grants::step;
+use crate::runtime::memory::Claim;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
+use crate::service::limits::ARGUMENT_OVERHEAD;
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::session::SharedState;
@@ -24,7 +27,7 @@ use crate::storage::files::record::bind_term;
 use crate::storage::files::reserved::database_key;
 use std::num::NonZeroU64;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The number of the first request of a batch, and its purpose.
 #[derive(Clone, Copy)]
@@ -90,7 +93,14 @@ impl<'a> WriteBatch<'a> {
         };
         let mut blind = BlindView::new(&shared.time);
         blind.level = level;
-        let estimate = blind_writes(requests).map(|(_, call)| call.args.wire().len() + 64).sum();
+        let mut estimate = 0;
+        let mut arguments_max = 0;
+        for (_, call) in blind_writes(requests) {
+            estimate += call.args.wire().len() + 64;
+            arguments_max = arguments_max.max(call.args.len());
+        }
+        let timeout = Duration::from_millis(requests.first().map_or(0, |first| first.timeout_ms).into());
+        step::cover(Claim::Request, estimate + arguments_max * ARGUMENT_OVERHEAD, timeout)?;
         blind.records.reserve(estimate);
         for (at, call) in blind_writes(requests) {
             let start = blind.records.len();
@@ -181,6 +191,10 @@ impl<'a> WriteBatch<'a> {
             Ok(ticket) => ticket,
             Err(fault) => return Ok(pipeline.answer(requests, fault)),
         };
+        // An oversized batch is answered before a copy could be made.
+        if !is_oversized && let Err(fault) = pipeline.cover_copies(requests, 0, cost) {
+            return Ok(pipeline.answer(requests, fault));
+        }
         let left_ms =
             pipeline.wait_for_reserved_keys(&attached.reserved, &records, ticket.timeout_ms, requests[0].timeout_ms);
         let Some(deadline_ms) = left_ms else {
@@ -268,6 +282,7 @@ fn answer_awaited(
         } else {
             pending.record_reads(now, 1, outcome.failure(), metrics);
         }
+        emitter.make_room(slot)?;
         let reply = match outcome {
             Outcome::Found(_) | Outcome::NotFound | Outcome::Transacted(_) => {
                 reader.evaluate(request, Some(outcome)).expect("these commands open no collection")

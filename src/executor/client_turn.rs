@@ -41,7 +41,7 @@ pub(super) enum TurnEnd {
     Done,
     /// The batch is full, or the next command must run alone.
     NextBatch,
-    /// The next command waits for cold values.
+    /// The next command waits for cold values, or for memory.
     Loading,
     Blocked(Wait),
 }
@@ -193,6 +193,10 @@ impl<'a, J: Job> ClientTurn<'a, J> {
                 RunEnd::Swept(effects) => (RunResult::Swept, effects),
                 RunEnd::Torn(effects) => (RunResult::Torn, effects),
                 RunEnd::Cold(reads) => return self.load(reads),
+                RunEnd::LacksMemory => {
+                    self.queue.progress = Some(self.context.now + self.node.long_run_time().unwrap_or_default());
+                    return TurnEnd::Loading;
+                }
                 RunEnd::NeedsOwnBatch => return self.close_batch(),
                 RunEnd::Overtaken => {
                     return TurnEnd::Blocked(Wait { obstacle: Obstacle::Overtaken, has_run: true, has_listed: false });

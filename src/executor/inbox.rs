@@ -17,6 +17,7 @@ use crate::service::budgets::excess::UNSENT_BYTES_MAX;
 use crate::service::cluster::clock::machine_time;
 use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::ARGUMENT_OVERHEAD;
 use crate::service::replies::chunks::REPLY_CHUNK_BYTES;
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
@@ -85,6 +86,7 @@ impl ClientJob {
         let txn = &mut txn.of_client(&self.origin.replies);
         let reply = match &self.work {
             ClientWork::Call(call) => {
+                txn.meter()?.expect(call.args.len() * ARGUMENT_OVERHEAD)?;
                 call.command.timed(txn, &call.args, |txn| call.run(txn).and_then(|reply| txn.keep(reply)))?
             }
             ClientWork::Multi(multi) => txn.timed("exec", std::iter::once(&b"EXEC"[..]), |txn| multi.run(txn))?,

@@ -2,6 +2,7 @@
 
 use crate::executor::loader::Load;
 use crate::executor::numbered::NumberedRequest;
+use crate::executor::shortage::Shortage;
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
@@ -106,6 +107,8 @@ pub(crate) struct ScheduledJob<J> {
     pub(super) final_abort: Option<Box<FinalAbort>>,
     /// Set once a run has ended at a cold value.
     pub(super) cold: Option<Box<ColdJob>>,
+    /// Set once a run has lacked memory.
+    pub(super) shortage: Option<Box<Shortage>>,
 }
 
 /// When a job's first load began, and its last load.
@@ -135,6 +138,7 @@ impl<J> ScheduledJob<J> {
             torn_runs: 0,
             final_abort: None,
             cold: None,
+            shortage: None,
         }
     }
 

@@ -40,6 +40,7 @@ mod ran;
 pub(crate) mod reservations;
 pub(crate) mod reserved_keys;
 pub(crate) mod scheduler;
+mod shortage;
 pub(crate) mod solo;
 pub(crate) mod source;
 pub(crate) mod thread;

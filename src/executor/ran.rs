@@ -3,6 +3,7 @@
 use crate::executor::entries::warn_of_lost_events;
 use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::NumberedRequest;
+use crate::executor::shortage::Shortage;
 use crate::keyspace::overlay::{Overlay, RunEffects};
 use crate::keyspace::txn::{Reason, Stop, Txn};
 use crate::replica::outcome::{Cause, Outcome};
@@ -17,7 +18,7 @@ pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
 /// Runs a job once. A numbered job that must not run, or must have no effect, goes back to the client's node.
 pub(super) fn run_job<J: Job>(
-    ScheduledJob { job, final_abort, retry, .. }: &mut ScheduledJob<J>,
+    ScheduledJob { job, final_abort, retry, shortage, .. }: &mut ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
     permissions: &Permissions,
     shared: &SharedState,
@@ -33,6 +34,9 @@ pub(super) fn run_job<J: Job>(
         }
         return Err(Stop::Abort(abort.fault.clone()));
     }
+    if let Some(fault) = shortage.as_deref().and_then(Shortage::verdict) {
+        return Err(Stop::Abort(fault.clone()));
+    }
     let needs_accounting = shared.space.rules().needs_accounting;
     if needs_accounting {
         overlay.open_balance();
@@ -46,6 +50,13 @@ pub(super) fn run_job<J: Job>(
         *final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone(), killers: Some(killers) }));
         overlay.discard();
         return result;
+    }
+    if let Err(Stop::Abort(fault)) = &result
+        && overlay.rerun_reason().is_none()
+        && let Some(bytes) = overlay.meter.insufficient_bytes()
+    {
+        *shortage = Some(Box::new(Shortage::after(shortage.as_deref(), fault.clone(), bytes)));
+        return Err(Stop::Rerun(Reason::Memory));
     }
     if let Some(hashes) = overlay.restart_for_sweep() {
         for (database, name) in hashes.iter().filter_map(|key| split_database(key)) {

@@ -161,6 +161,12 @@ impl<J: Job> Scheduler<J> {
         !self.parked.is_empty()
     }
 
+    /// Returns the memory of the replies that wait for their entries or confirmations.
+    pub(super) fn reply_bytes(&self) -> usize {
+        let commands = self.open.values().flat_map(|group| &group.commands);
+        commands.filter_map(|command| command.result.output()).map(J::memory).sum()
+    }
+
     /// Whether a batch might find a command to run.
     pub(super) fn has_turns(&self) -> bool {
         if self.starved.is_some() { self.open.is_empty() } else { !self.turns.is_empty() }
@@ -230,12 +236,14 @@ impl<J: Job> Scheduler<J> {
     ) {
         let Some(queue) = self.queues.get_mut(&client).filter(|queue| !queue.in_flight) else { return };
         let must_read_replies = queue.waiting.front().is_some_and(|task| !task.job.may_run());
-        if must_read_replies {
+        let shortage = queue.waiting.front_mut().and_then(|task| task.shortage.as_mut());
+        let lacks_memory = shortage.is_some_and(|shortage| shortage.persists(self.now));
+        if must_read_replies || lacks_memory {
             queue.progress = Some(self.now);
         }
         let is_loading = queue.waiting.front().is_some_and(ScheduledJob::is_loading);
         let is_reserved = queue.awaited_key().is_some_and(|key| self.other.has_reserved(key, self.now));
-        if must_read_replies || is_loading || is_reserved {
+        if must_read_replies || lacks_memory || is_loading || is_reserved {
             self.parked.push(client);
             // No write must wait for a client that does not read, and the executors must not wait for each other.
             self.reservations.release(client);

@@ -8,6 +8,7 @@ use crate::executor::source::{BatchClock, BatchStart};
 use crate::executor::turn::{ExecutorCore, ExecutorHost};
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::runtime::gate::Gate;
+use crate::runtime::grants::step::{self, Step};
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
 use crate::service::replies::chunks::Streamer;
 use crate::service::replies::reply_queue::Outlet;
@@ -55,6 +56,8 @@ impl ExecutorThread {
     pub(crate) fn run(mut self, kind: ExecutorKind, mut core: ExecutorCore, inbox: &Receiver<Message>) {
         let mut wait = IDLE;
         let mut owes_messages = false;
+        // Each grant covers the encoding of the large replies up to a group.
+        let mut reply_grants = Vec::new();
         let gate = Arc::clone(&self.raft.gate);
         let executor = kind as usize;
         gate.add_executor(executor, inbox.waker());
@@ -68,6 +71,7 @@ impl ExecutorThread {
                 Err(RecvTimeoutError::Disconnected) => return,
                 received => received.ok(),
             };
+            let _step = Step::begin();
             let is_awaited = gate.awaits(executor);
             self.passage.is_open = self.passage.time_to_opening(&gate).is_zero();
             let messages = first.into_iter().chain(inbox.drain(self.passage.is_open));
@@ -86,6 +90,11 @@ impl ExecutorThread {
                 }
             }
             self.answer(end.finished);
+            let (last, answered) = core.scheduler.progress();
+            if step::unspent() > 0 {
+                reply_grants.push((last, step::detach(core.scheduler.reply_bytes())));
+            }
+            reply_grants.retain(|(group, _)| *group > answered);
         }
     }
 

@@ -10,11 +10,13 @@ use crate::forward::inquiry::Inquiry;
 use crate::forward::outbound::{DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
 use crate::forward::outcomes::Fate;
 use crate::forward::verdict::{BatchEnd, BatchStatus, RequestKind, Verdict, count_final};
+use crate::keyspace::command::Call;
 use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
 use crate::runtime::deadline::Deadline;
+use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
+use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::{self, Claim};
-use crate::service::budgets::input_budget::may_forward;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::pubsub::MessagePath;
 use crate::service::replies::format::{Encoded, ReplyEnvelope, ReplySummary};
@@ -32,6 +34,10 @@ use std::time::{Duration, Instant};
 
 /// A batch ends when its requests have this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
+/// A request is copied for a resend, into the batch, and into the link's outbox.
+const COPIES: usize = 3;
+/// The leader's credit is renewed when half of it is used.
+const CREDITED_BYTES: usize = CREDIT_BYTES + CREDIT_BYTES / 2;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The first pause of a batch that waits for the log. After a crash, the next leader commits within milliseconds.
 const LOG_POLL_MIN: Duration = Duration::from_millis(1);
@@ -72,7 +78,36 @@ pub(crate) struct ForwardedBatch {
     pub(crate) may_be_cut: bool,
 }
 
+/// Returns the first requests that one batch may hold, and their bytes. A large request travels alone.
+fn fitting<'a, 'r>(requests: &'a [Request<'r>]) -> (&'a [Request<'r>], usize) {
+    let mut total = 0;
+    for (count, request) in requests.iter().enumerate() {
+        let bytes = request.memory();
+        if count > 0 && request.done().is_none() && total + bytes > 2 * BATCH_BYTES {
+            return (&requests[..count], total);
+        }
+        total += bytes;
+    }
+    (requests, total)
+}
+
+/// Returns the bytes that the replies may take before the leader needs more credit.
+fn credited_bytes(requests: &[Request<'_>]) -> usize {
+    let has_short_reply =
+        |call: &Call<'_>| call.command.has(BLIND) && !(3..call.args.len()).any(|at| call.args.is(at, "GET"));
+    if requests.iter().flat_map(|request| request.action.calls()).all(has_short_reply) { 0 } else { CREDITED_BYTES }
+}
+
 impl ForwardedBatch {
+    /// Returns the memory that the step of [`ForwardedBatch::send`] needs.
+    pub(crate) fn demand(requests: &[Request<'_>]) -> (Claim, usize) {
+        let (requests, bytes) = fitting(requests);
+        match credited_bytes(requests) {
+            0 => (Claim::Request, COPIES * bytes),
+            credited => (Claim::Read, COPIES * bytes + credited),
+        }
+    }
+
     /// Sends as many of `requests` as fit, at least one. The client must have nothing else in flight. Returns `None` if
     /// the link is closed.
     pub(crate) fn send(
@@ -84,6 +119,7 @@ impl ForwardedBatch {
         history: BatchHistory,
         encode: EncodeRequest<'_>,
     ) -> Option<ForwardedBatch> {
+        let (requests, bytes) = fitting(requests);
         let context = requests[0].format.tag;
         let timeout_ms = requests[0].timeout_ms;
         let left = pipeline.time_left(timeout_ms);
@@ -96,14 +132,13 @@ impl ForwardedBatch {
             follows_gap: history.has_gap,
             ..BatchHeader::default()
         };
-        let mut payload = Vec::with_capacity(128 + requests[0].memory());
+        let mut payload = Vec::with_capacity(128 + bytes);
         let mut taken = Vec::new();
         for request in requests {
             if request.done().is_none() {
                 let is_full =
                     payload.len() >= BATCH_BYTES || history.requests_max.is_some_and(|max| taken.len() >= max);
-                let lacks_memory = !taken.is_empty() && !may_forward(request.memory());
-                if is_full || lacks_memory || request.format.tag != context || request.timeout_ms != timeout_ms {
+                if is_full || request.format.tag != context || request.timeout_ms != timeout_ms {
                     break;
                 }
                 encode(request, header.has_scripts, &mut payload);
@@ -135,6 +170,10 @@ impl ForwardedBatch {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
             return None;
         };
+        if replies.requests.iter().any(Request::takes_items) {
+            replies.queue.note_worker();
+        }
+        replies.hold_step();
         Some(ForwardedBatch {
             id,
             link,
@@ -195,8 +234,13 @@ impl ForwardedBatch {
                 break state;
             }
             if state.end.is_none() && state.consumed >= CREDIT_BYTES / 2 {
+                state.grant = None;
                 drop(state);
                 pipeline.wait_for_client()?;
+                let _step = Step::begin();
+                // Ignore errors: the requests have run, and the leader does not wait for long.
+                let _ = step::cover(Claim::Read, CREDITED_BYTES, LASTING_SHORTAGE);
+                replies.hold_step();
                 self.link.grant(self.id, std::mem::take(&mut replies.state.lock().consumed));
                 // The leader was silent only because it had no credit.
                 deposed_since = None;
@@ -235,6 +279,7 @@ impl ForwardedBatch {
             }
             state.waiter = Some(std::thread::current());
             drop(state);
+            step::pause();
             if status.follows_log && !self.link.is_open() {
                 forwarder.ask_for_fence(replies.term);
                 std::thread::park_timeout(left.min(log_poll));
@@ -264,6 +309,7 @@ impl Drop for ForwardedBatch {
     fn drop(&mut self) {
         if !self.is_complete() {
             self.link.cancel(self.id);
+            self.replies.state.lock().grant = None;
         }
     }
 }
@@ -297,6 +343,8 @@ struct ReplyProgress {
     is_streaming: bool,
     /// Bytes received since the leader was last granted credit.
     consumed: usize,
+    /// Covers the replies for which the leader has credit.
+    grant: Option<Grant>,
     /// When a reply or a part of one last arrived.
     progress: Option<Instant>,
     /// The entries that the envelopes have named, if the client collects its own.
@@ -330,6 +378,18 @@ impl ReplyProgress {
 }
 
 impl BatchReplies {
+    /// Keeps a part of the current step's grant while the leader has credit. The link's reader cannot wait for one.
+    fn hold_step(&self) {
+        if step::unspent() == 0 {
+            return;
+        }
+        let grant = step::detach(credited_bytes(&self.requests));
+        let mut state = self.state.lock();
+        if !state.is_complete {
+            state.grant = grant;
+        }
+    }
+
     /// Answers the unanswered requests before `end`, which have not run, with their protocol's reply or with an error.
     fn answer_until(&self, state: &mut ReplyProgress, end: usize, out: &mut Encoded) {
         for request in self.requests.iter().take(end).skip(state.answered) {
@@ -440,7 +500,7 @@ impl BatchReplies {
 
 /// Returns how much of a request's reply is buffered before the client gets its first byte.
 fn collected_max(request: &Request<'_>) -> usize {
-    if memory::free(Claim::Client) == 0 {
+    if memory::is_exhausted() {
         memory::reply_buffer(CHUNK_BYTES)
     } else if request.writes() {
         COLLECTED_BYTES
@@ -518,6 +578,7 @@ impl Recipient for BatchReplies {
         });
         if state.is_complete {
             state.inquiry = None;
+            state.grant = None;
         } else if let Some(inquiry) = &state.inquiry {
             inquiry.note_answered(state.received);
         }

@@ -18,6 +18,8 @@ use crate::net::stream::Stream;
 use crate::peers::wire::handshake::SUPPORTS_LEVEL_4;
 use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
+use crate::runtime::grants::audit;
+use crate::runtime::grants::step::Step;
 use crate::runtime::workers::{WorkerPool, WorkerTask};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
@@ -379,6 +381,8 @@ struct BatchTask {
 
 impl WorkerTask for BatchTask {
     fn run(mut self) {
+        audit::enrol();
+        let _step = Step::begin();
         // Ignore errors: the batch was cancelled, or its link has ended.
         let _ = self.dispatch();
         self.pipeline.replies.finish();

@@ -4,6 +4,9 @@
 use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, HEADER_BYTES, PROGRESS_LANE};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
+use crate::runtime::grants::account::Grant;
+use crate::runtime::grants::step::FREE_STEP_BYTES;
+use crate::runtime::memory::Claim;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::budgets::input_budget::InputBudget;
 use crate::service::replies::flusher::timespec;
@@ -110,19 +113,23 @@ struct Partial {
     received: usize,
     payload: Option<Vec<u8>>,
     reserved: Option<Reserved>,
+    grant: Option<Grant>,
 }
 
 impl Partial {
-    /// Begins a frame. A batch gets no payload unless `input` has room for it.
+    /// Begins a frame. A batch gets no payload unless `input` and the memory have room for it.
     fn new(header: ChunkHeader, input: &Arc<InputBudget>) -> Partial {
         let mut reserved = None;
+        let mut grant = None;
         if header.kind == FrameKind::Batch {
-            if !input.try_reserve(header.frame_bytes) {
-                return Partial { header, received: 0, payload: None, reserved: None };
+            // No request runs without a second copy, and the thread that decodes calls cannot wait for one.
+            grant = Grant::try_take(Claim::Input, 2 * header.frame_bytes).ok();
+            if grant.is_none() || !input.try_reserve(header.frame_bytes) {
+                return Partial { header, received: 0, payload: None, reserved: None, grant: None };
             }
             reserved = Some(Reserved(Arc::clone(input), header.frame_bytes));
         }
-        Partial { header, received: 0, payload: Some(Vec::with_capacity(header.frame_bytes)), reserved }
+        Partial { header, received: 0, payload: Some(Vec::with_capacity(header.frame_bytes)), reserved, grant }
     }
 }
 
@@ -179,7 +186,10 @@ fn assemble<'a>(
         if kind == FrameKind::Ping && lane != PROGRESS_LANE {
             return Ok(None);
         }
-        return Ok(Some(Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));
+        let is_kept = kind == FrameKind::Batch && frame_bytes > FREE_STEP_BYTES;
+        let has_room =
+            !is_kept || Grant::try_take(Claim::Input, frame_bytes).map(|mut grant| grant.spend(frame_bytes)).is_ok();
+        return Ok(Some(Frame { kind, lane, payload: has_room.then(|| chunk.into()), reserved: None }));
     }
     let partial = partials.entry(lane).or_insert_with(|| Partial::new(header, input));
     partial.received += chunk.len();
@@ -188,6 +198,9 @@ fn assemble<'a>(
     }
     if let Some(payload) = &mut partial.payload {
         payload.extend_from_slice(chunk);
+    }
+    if let Some(grant) = &mut partial.grant {
+        grant.spend(chunk.len());
     }
     let complete = if partial.received == frame_bytes { partials.remove(&lane) } else { None };
     Ok(complete.map(|Partial { payload, reserved, .. }| Frame {

@@ -13,6 +13,7 @@ use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
 use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
+use crate::runtime::grants::audit;
 use crate::runtime::memory;
 use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
@@ -69,6 +70,7 @@ impl Port {
         let thread_name = format!("client-{}", connection.replies.id());
         let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
             set_batch_policy();
+            audit::enrol();
             match listener {
                 Listener::Client => {
                     serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session))

@@ -1,6 +1,9 @@
 //! The arguments of a request, as ranges of its bytes. They borrow the receive buffer unless the request has to wait.
 
+use crate::runtime::grants::step;
+use crate::runtime::memory::Claim;
 use crate::service::fault::Fault;
+use crate::service::limits::{ARGUMENT_OVERHEAD, Limits, REQUEST_STEP_BYTES};
 use crate::service::scripts::script_cache::Script;
 use smallvec::SmallVec;
 use std::borrow::Cow;
@@ -92,6 +95,16 @@ impl<'a> Args<'a> {
     /// Returns the bytes that a copy allocates.
     pub(crate) fn heap_bytes(&self) -> usize {
         if self.spans.spilled() { self.memory() } else { self.wire.len() }
+    }
+
+    /// Waits until the current step may keep a copy.
+    pub(crate) fn cover_copy(&self, limits: &Limits) -> Result<(), Fault> {
+        Ok(step::cover(Claim::Request, self.memory() + REQUEST_STEP_BYTES, limits.longer_timeout())?)
+    }
+
+    /// Returns the memory that a command takes for its arguments, if no meter counts it.
+    pub(crate) fn working_memory(&self) -> usize {
+        self.wire.len() + self.spans.len() * ARGUMENT_OVERHEAD
     }
 
     pub(crate) fn to_static(&self) -> Args<'static> {

@@ -3,7 +3,7 @@
 
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::stop::Stop;
-use crate::runtime::memory::{self, COMMAND_BYTES_MIN};
+use crate::runtime::grants::run::{self, COMMAND_BYTES_MIN, RunMemory};
 use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
 use crate::service::session::SharedState;
 use std::cell::Cell;
@@ -41,8 +41,12 @@ pub(crate) struct Meter {
     /// Steps since the clock was read.
     steps: usize,
     memory_limit: usize,
-    /// Whether the last [`Meter::allowance`] was below `memory_limit`.
-    is_node_short: Cell<bool>,
+    memory: RunMemory,
+    /// Set if the node's memory, and not `memory_limit`, has last bounded the run: the run's [`RunMemory::reach`].
+    reach: Cell<Option<usize>>,
+    has_run_out: Cell<bool>,
+    /// The part of `held` that is the heap of a script. No entry or reply copies it.
+    heap: usize,
     /// Bytes that outlast a command: keys, changes, messages, the replies of a MULTI, and the heap of a script.
     held: usize,
     /// Bytes that the current command works with.
@@ -56,7 +60,10 @@ impl Meter {
             budget: None,
             steps: 0,
             memory_limit: shared.limits.command_memory.get(),
-            is_node_short: Cell::new(false),
+            memory: RunMemory::begin(),
+            reach: Cell::new(None),
+            has_run_out: Cell::new(false),
+            heap: 0,
             held: 0,
             working: 0,
         }
@@ -64,7 +71,16 @@ impl Meter {
 
     /// Forgets the time and the memory of a run that has been undone.
     pub(crate) fn restart(&mut self) {
-        *self = Meter { budget: None, steps: 0, held: 0, working: 0, is_node_short: Cell::new(false), ..*self };
+        *self = Meter {
+            budget: None,
+            steps: 0,
+            held: 0,
+            working: 0,
+            heap: 0,
+            reach: Cell::new(None),
+            has_run_out: Cell::new(false),
+            ..*self
+        };
     }
 
     /// Counts visits, and bytes that are in use until the current command ends.
@@ -93,28 +109,67 @@ impl Meter {
     }
 
     pub(crate) fn release(&mut self, bytes: usize) {
-        self.held = self.held.saturating_sub(bytes);
+        self.held = self.held.saturating_sub(bytes).max(self.heap);
     }
 
-    /// Returns the bytes that the run may take in all.
-    fn allowance(&self) -> usize {
-        let affordable = memory::for_command();
-        self.is_node_short.set(affordable < self.memory_limit);
-        affordable.min(self.memory_limit)
+    /// Sets the size of the script's heap. Returns the size up to which the heap may grow.
+    pub(crate) fn resize_heap(&mut self, bytes: usize) -> usize {
+        let others = self.held - self.heap + self.working;
+        if bytes <= self.heap || self.fits(others + bytes, others) {
+            self.held = self.held - self.heap + bytes;
+            self.heap = bytes;
+        }
+        self.heap.saturating_add(self.memory_left())
     }
 
+    pub(crate) fn release_heap(&mut self) {
+        self.held -= std::mem::take(&mut self.heap);
+    }
+
+    /// Fails unless the node also has room for `bytes` that `--command-memory` does not count.
+    pub(crate) fn expect(&self, bytes: usize) -> Result<(), Stop> {
+        let total = self.held + self.working;
+        let copied = total - self.heap + bytes;
+        if bytes <= COMMAND_BYTES_MIN || self.fits(total, copied) { Ok(()) } else { Err(self.out_of_memory()) }
+    }
+
+    /// Returns how much the run may allocate before it asks again.
     pub(crate) fn memory_left(&self) -> usize {
-        self.allowance().saturating_sub(self.held + self.working)
+        let total = self.held + self.working;
+        // The allocator's overhead shows only in the next measurement.
+        let free = run::available().saturating_sub(total - self.heap) / 4 * 3;
+        let affordable = (total + free).max(COMMAND_BYTES_MIN);
+        self.reach.set((affordable < self.memory_limit).then(|| self.memory.reach()));
+        affordable.min(self.memory_limit).saturating_sub(total)
     }
 
     fn check_room(&self, bytes: usize) -> Result<(), Stop> {
-        let is_guaranteed = bytes.saturating_add(self.held + self.working) <= self.memory_limit.min(COMMAND_BYTES_MIN);
-        if is_guaranteed || bytes <= self.memory_left() { Ok(()) } else { Err(self.out_of_memory()) }
+        let total = bytes.saturating_add(self.held + self.working);
+        if self.fits(total, total - self.heap) { Ok(()) } else { Err(self.out_of_memory()) }
+    }
+
+    /// See [`RunMemory::cover`].
+    fn fits(&self, total: usize, copied: usize) -> bool {
+        if total > self.memory_limit {
+            self.reach.set(None);
+            return false;
+        }
+        let fits = self.memory.cover(total, copied).is_ok();
+        if !fits {
+            self.reach.set(Some(self.memory.reach()));
+        }
+        fits
+    }
+
+    /// If the node's memory has ended the run, returns how many bytes were too few.
+    pub(crate) fn insufficient_bytes(&self) -> Option<usize> {
+        self.reach.get().filter(|_| self.has_run_out.get())
     }
 
     /// Returns the error that ends a run that needs more than [`Meter::memory_left`].
     pub(crate) fn out_of_memory(&self) -> Stop {
-        if self.is_node_short.get() {
+        if self.reach.get().is_some() {
+            self.has_run_out.set(true);
             return Stop::beyond_limit(format_args!(
                 "the command needs more memory than the node has free; give the nodes more memory, {IN_STEPS}"
             ));

@@ -6,6 +6,7 @@ use crate::keyspace::stored_scripts;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
+use crate::service::limits::ARGUMENT_OVERHEAD;
 use crate::service::replies::reply::Reply;
 use std::collections::BTreeSet;
 
@@ -121,6 +122,7 @@ impl Multi {
         let mut last_mset = LastMset::default();
         for command in &self.commands {
             txn.meter()?.check_time()?;
+            txn.meter()?.expect(command.args().len() * ARGUMENT_OVERHEAD)?;
             txn.completes_mset = last_mset.is_completed_by(command.args());
             let reply = match command {
                 QueuedCommand::Answered(_, reply) => Reply::Encoded(reply.clone()),

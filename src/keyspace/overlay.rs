@@ -116,6 +116,8 @@ pub(crate) enum RunEnd<T> {
     NeedsOwnBatch,
     /// See [`Reason::Overtaken`].
     Overtaken,
+    /// See [`Reason::Memory`].
+    LacksMemory,
     /// The command runs again once no other group uses the key.
     KeyBusy {
         key: Key,
@@ -143,7 +145,7 @@ pub(crate) struct Overlay<'a, 'b> {
     elements: ElementChanges,
     /// `None` until the run lists or counts keys.
     presence: Option<Presence>,
-    meter: Meter,
+    pub(crate) meter: Meter,
     anchor: Option<usize>,
     /// Bytes of the messages for its entry.
     logged_bytes: usize,
@@ -274,6 +276,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             Err(Stop::Rerun(Reason::ColdValue)) => RunEnd::Cold(self.cold_reads.take()),
             Err(Stop::Rerun(Reason::Listing)) => RunEnd::NeedsOwnBatch,
             Err(Stop::Rerun(Reason::Overtaken)) => RunEnd::Overtaken,
+            Err(Stop::Rerun(Reason::Memory)) => RunEnd::LacksMemory,
             _ => {
                 self.keep_or_roll_back(&mut result);
                 match self.join_group() {

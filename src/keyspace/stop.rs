@@ -34,6 +34,8 @@ pub(crate) enum Reason {
     DueFields,
     /// A script has read keys from different states.
     TornReads,
+    /// The node lacks memory, which other work may soon free.
+    Memory,
 }
 
 impl<F: Into<Fault>> From<F> for Stop {

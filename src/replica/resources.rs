@@ -20,6 +20,7 @@ pub(crate) struct VoterResources {
     /// The size of the log and the data files; 0 until the voter has counted them.
     pub(crate) file_bytes: u64,
     pub(crate) memory_bytes: Option<u64>,
+    pub(crate) free_memory: Option<u64>,
     pub(crate) index_capacity: Option<u64>,
 }
 
@@ -50,6 +51,11 @@ impl ClusterResources {
     /// The least memory among the other voters.
     pub(crate) fn peers_memory_bytes(&self) -> Option<u64> {
         self.recent_peers().filter_map(|peer| peer.memory_bytes).min()
+    }
+
+    /// The least free memory among the other voters. A voter that reports none has none.
+    pub(crate) fn peers_free_memory(&self) -> Option<u64> {
+        self.recent_peers().map(|peer| peer.free_memory.unwrap_or(0)).min()
     }
 
     /// The size of the index that each of the other voters can hold.

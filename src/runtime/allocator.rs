@@ -20,6 +20,30 @@ const MIMALLOC_ULIMIT_MIN: u64 = 16 << 30;
 
 thread_local! {
     static FAVOURS_SPEED: Cell<bool> = const { Cell::new(false) };
+    static THREAD_BYTES: Cell<isize> = const { Cell::new(0) };
+    /// Only a debug build keeps it.
+    static THREAD_PEAK: Cell<isize> = const { Cell::new(0) };
+}
+
+/// Returns the bytes that the current thread has allocated, less those that it has freed. The number stays 0 in a
+/// program with another allocator.
+#[inline]
+pub(super) fn thread_bytes() -> isize {
+    THREAD_BYTES.get()
+}
+
+/// Returns the highest [`thread_bytes`] since the last call.
+pub(super) fn take_thread_peak() -> isize {
+    THREAD_PEAK.replace(thread_bytes())
+}
+
+#[inline]
+fn count(change: isize) {
+    let bytes = THREAD_BYTES.get().wrapping_add(change);
+    THREAD_BYTES.set(bytes);
+    if cfg!(debug_build) && bytes > THREAD_PEAK.get() {
+        THREAD_PEAK.set(bytes);
+    }
 }
 
 /// Has the current thread take its small blocks from mimalloc. Any thread may free them.
@@ -103,16 +127,19 @@ fn is_of_mimalloc(block: *mut u8, layout: Layout) -> bool {
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count(layout.size() as isize);
         unsafe { if goes_to_mimalloc(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) } }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count(layout.size() as isize);
         unsafe { System.alloc_zeroed(layout) }
     }
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        count(-(layout.size() as isize));
         unsafe {
             if is_of_mimalloc(block, layout) { MiMalloc.dealloc(block, layout) } else { System.dealloc(block, layout) }
         }
@@ -122,11 +149,13 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         unsafe {
             if !is_of_mimalloc(block, layout) {
+                count(size as isize - layout.size() as isize);
                 return System.realloc(block, layout, size);
             }
             let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
             if !moved.is_null() {
                 moved.copy_from_nonoverlapping(block, size.min(layout.size()));
+                count(-(layout.size() as isize));
                 MiMalloc.dealloc(block, layout);
             }
             moved

@@ -1,17 +1,17 @@
-//! The memory account of the process. The budgets for the index, commands and clients are ceilings, and together they
-//! exceed the memory of a small node. So each user of much memory also asks here how much is free. The answer is
-//! measured, and so includes fragmentation and everything that no budget counts.
+//! Measures the memory of the process. The budgets for the index, commands and clients are ceilings, and together they
+//! exceed the memory of a small node. A measurement includes fragmentation and everything that no budget counts.
+//! [`grants`](crate::runtime::grants) hands out the free memory. The questions here reserve nothing: they shrink
+//! budgets and buffers in a shortage.
 //!
-//! The last part of the memory is the *margin*. A [`Claim`] says how far into the margin its kind of work may go. Apply,
-//! deletes and elections never ask.
+//! The last part of the memory is the *margin*. A [`Claim`] says how far into the margin its kind of work may go.
 //!
 //! When memory runs short:
 //!
 //! * Producers get `OOM`, or `database space exceeded` in the etcd API, as soon as one voter is full. Reads, deletes
 //!   and queue workers go on.
 //! * Replies above 8 KiB get slower, and followers leave them to the leader.
-//! * Large requests wait, and are then refused. A request needs four times its size free. A command or script that
-//!   needs more than is free ends without effect, but may always use 8 MiB.
+//! * Requests wait for their grants. A command or script that needs more than is free ends without effect, but may
+//!   always use 8 MiB.
 //! * New connections are refused, and clients with unread replies are closed. Until those clients are gone, other
 //!   clients' reads and pops wait, and can time out. A backup or export fails if very many keys change while it runs.
 //!
@@ -22,28 +22,20 @@
 //! for every 320 bytes of memory.
 
 pub(crate) mod limit;
+pub(crate) mod records;
 
 use crate::runtime::memory_plan::{MARGIN_MAX, MemoryPlan};
 #[cfg(test)]
-use fixture::simulated_unused_bytes;
+pub(super) use fixture::simulated_unused_bytes;
 use parking_lot::Mutex;
-use rustix::io::Errno;
 use rustix::time::{ClockId, clock_gettime};
 use std::fs::File;
-use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 
-/// A buffer of up to this size is allocated without asking.
-pub(crate) const SMALL_BYTES: usize = 1 << 20;
-/// A command may take this much in any shortage, so that the scripts of queue workers go on. The garbage of earlier
-/// scripts counts against it.
-pub(crate) const COMMAND_BYTES_MIN: usize = 8 << 20;
-/// A shortage that outlasts this wait is not caused by other buffers. Links between nodes survive such a pause.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// No shortage stops a budget that holds less.
+const BUDGET_BYTES_MIN: usize = 1 << 20;
 /// The size of each buffer for a client's replies while memory [is short](is_short).
 const SHORT_REPLY_BUFFER_BYTES: usize = 8 << 10;
 /// The kernel's stack and records for a thread, which a cgroup counts too.
@@ -55,7 +47,7 @@ const SOCKET_SEGMENT_BYTES: u64 = 64 << 10;
 const GROWTH_PER_MS_MAX: i64 = 64 << 20;
 const VALIDITY_MS_MAX: i64 = 100;
 /// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
-const UNLIMITED: i64 = i64::MAX / 4;
+pub(super) const UNLIMITED: i64 = i64::MAX / 4;
 
 /// Stays open, so that a measurement needs no free descriptor.
 static STATUS: LazyLock<Mutex<Option<File>>> = LazyLock::new(|| Mutex::new(File::open("/proc/self/status").ok()));
@@ -67,30 +59,55 @@ static IS_ENFORCED: AtomicBool = AtomicBool::new(false);
 /// The last measurement: the distance to the nearest limit, and the time by [`coarse_ms`].
 static UNUSED_BYTES: AtomicI64 = AtomicI64::new(UNLIMITED);
 static MEASURED_MS: AtomicI64 = AtomicI64::new(0);
-/// Held from a measurement until the allocation that relies on it.
-static RESERVING: Mutex<()> = Mutex::new(());
+static THREADS: AtomicI64 = AtomicI64::new(1);
 
 /// A kind of work, in the order in which a shortage stops it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
     /// New keys, which leave the whole margin.
     Index,
-    /// Commands, connections and unsent replies, which leave half of the margin.
+    /// Connections, their state, and buffers that only make them faster. They leave half of the margin.
     Client,
-    /// Short-lived copies of large values. They leave a quarter of the margin, for the kernel and the page cache.
+    /// A request while it arrives. This claim and the next three leave a quarter of the margin, the *reserve*.
+    Input,
+    /// A run in an executor.
+    Command,
+    /// A step that decodes or copies requests.
+    Request,
+    /// A step that makes replies.
+    Read,
+    /// Replication, merges and snapshots. They leave an eighth of the margin, for the kernel and the page cache.
     Buffer,
 }
 
 impl Claim {
-    /// Returns the part of the margin that this kind of work leaves free.
-    fn kept_bytes(self) -> i64 {
-        let margin = margin() as i64;
+    pub(super) fn is_step(self) -> bool {
+        matches!(self, Claim::Request | Claim::Read)
+    }
+
+    /// Returns the part of a margin that this kind of work leaves free.
+    pub(super) fn part_of(self, margin: i64) -> i64 {
         match self {
             Claim::Index => margin,
             Claim::Client => margin / 2,
-            Claim::Buffer => margin / 4,
+            Claim::Input | Claim::Command | Claim::Request | Claim::Read => margin / 4,
+            Claim::Buffer => margin / 8,
         }
     }
+
+    /// Returns the bytes that this kind of work leaves free on this node.
+    fn kept_bytes(self) -> i64 {
+        let plan = plan();
+        let is_lasting = matches!(self, Claim::Index | Claim::Client);
+        let for_records = if is_lasting { records::excess_over(plan.entry_bytes_max()) } else { 0 };
+        self.part_of(plan.margin() as i64) + for_records as i64
+    }
+}
+
+/// Returns a field of `/proc/self/status`.
+fn number_in(status: &str, name: &str) -> Option<u64> {
+    let (_, rest) = status.split_once(name)?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 /// The three sizes of a process that can be limited, in bytes.
@@ -112,15 +129,14 @@ impl MemorySizes {
     fn in_use(status: Option<&File>) -> Option<MemorySizes> {
         let mut text = [0; 4096];
         let length = status?.read_at(&mut text, 0).ok()?;
-        MemorySizes::parse(&String::from_utf8_lossy(&text[..length]))
+        let text = String::from_utf8_lossy(&text[..length]);
+        THREADS.store(number_in(&text, "Threads:").unwrap_or(1) as i64, Relaxed);
+        MemorySizes::parse(&text)
     }
 
     /// Reads the text of `/proc/self/status`. Some sandboxes omit fields.
     fn parse(status: &str) -> Option<MemorySizes> {
-        let number = |name: &str| -> Option<u64> {
-            let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-            line.split_whitespace().next()?.parse().ok()
-        };
+        let number = |name: &str| number_in(status, name);
         let bytes = |name: &str| Some(number(name)? << 10);
         let kernel_bytes = bytes("VmPTE:").unwrap_or(0) + number("Threads:").unwrap_or(0) * THREAD_KERNEL_BYTES;
         Some(MemorySizes {
@@ -195,8 +211,9 @@ fn socket_bytes() -> u64 {
     SOCKET_BYTES.load(Relaxed).max(limit::socket_bytes())
 }
 
+/// Returns the bytes that new keys leave free.
 pub(crate) fn margin() -> u64 {
-    plan().margin()
+    Claim::Index.kept_bytes() as u64
 }
 
 /// Begins to limit claims. Until then, and so in tools and during recovery, all memory counts as free.
@@ -205,8 +222,27 @@ pub(crate) fn enforce() {
     IS_ENFORCED.store(true, Relaxed);
 }
 
+pub(super) fn is_enforced() -> bool {
+    IS_ENFORCED.load(Relaxed)
+}
+
+pub(super) struct Measurement {
+    /// The distance to the nearest limit.
+    pub(super) unused_bytes: i64,
+    pub(super) threads: i64,
+    /// A time by [`coarse_ms`].
+    pub(super) valid_until_ms: i64,
+}
+
+pub(super) fn measure_now() -> Measurement {
+    measure(STATUS.lock().as_ref());
+    let unused_bytes = UNUSED_BYTES.load(Relaxed);
+    let valid_until_ms = MEASURED_MS.load(Relaxed) + validity_ms(unused_bytes);
+    Measurement { unused_bytes, threads: THREADS.load(Relaxed), valid_until_ms }
+}
+
 /// A clock that is cheap to read, and advances every few milliseconds.
-fn coarse_ms() -> i64 {
+pub(super) fn coarse_ms() -> i64 {
     let time = clock_gettime(ClockId::MonotonicCoarse);
     time.tv_sec * 1_000 + time.tv_nsec / 1_000_000
 }
@@ -217,6 +253,7 @@ fn measure(status: Option<&File>) {
         UNUSED_BYTES.store(used.distance_to(MemorySizes::limits()), Relaxed);
     }
     MEASURED_MS.store(coarse_ms(), Relaxed);
+    records::note_free(UNUSED_BYTES.load(Relaxed) - Claim::Input.kept_bytes(), coarse_ms());
 }
 
 /// Returns for how many milliseconds a measurement of so many unused bytes serves. Near a limit, each tick of the clock
@@ -227,7 +264,7 @@ fn validity_ms(unused_bytes: i64) -> i64 {
 
 /// Only a unit test can replace the measurement.
 #[cfg(not(test))]
-fn simulated_unused_bytes() -> Option<i64> {
+pub(super) fn simulated_unused_bytes() -> Option<i64> {
     None
 }
 
@@ -247,15 +284,9 @@ pub(crate) fn balance(claim: Claim) -> i64 {
     UNUSED_BYTES.load(Relaxed) - claim.kept_bytes()
 }
 
-/// Like [`balance`], but not negative.
-pub(crate) fn free(claim: Claim) -> usize {
-    usize::try_from(balance(claim).max(0)).unwrap_or(usize::MAX)
-}
-
-/// Returns the bytes that the executor's current command may take in all. They never exceed the memory that is still
-/// free, because the command's entry or reply is another copy.
-pub(crate) fn for_command() -> usize {
-    free(Claim::Client).max(COMMAND_BYTES_MIN)
+/// Whether the state of clients has taken all memory that it may.
+pub(crate) fn is_exhausted() -> bool {
+    balance(Claim::Client) <= 0
 }
 
 /// See [`MemoryPlan::floor`].
@@ -265,7 +296,7 @@ pub(crate) fn floor() -> usize {
 
 /// Whether a budget that holds `bytes` for clients must stop growing.
 pub(crate) fn must_yield(bytes: usize) -> bool {
-    bytes > SMALL_BYTES && bytes > floor() && free(Claim::Client) == 0
+    bytes > BUDGET_BYTES_MIN && bytes > floor() && is_exhausted()
 }
 
 /// Whether the process is further into the margin than a full index alone takes it.
@@ -297,47 +328,6 @@ pub(crate) fn may_map(length: u64) -> bool {
     }
     let used = MemorySizes::in_use(STATUS.lock().as_ref()).map_or(0, |used| used.address_space);
     limit::address_space().saturating_sub(used + length) >= size()
-}
-
-/// Makes room for `additional` bytes in a buffer. While memory is short, large buffers wait for each other, at most for
-/// [`WAIT_MAX`]. Fails only if the buffer would then come close to the limit itself.
-pub(crate) fn reserve(buffer: &mut Vec<u8>, additional: usize) -> io::Result<()> {
-    let length = buffer.len();
-    if additional <= SMALL_BYTES || additional <= buffer.capacity() - length {
-        return Ok(());
-    }
-    let is_plentiful = free(Claim::Buffer) / 16 > additional;
-    if is_plentiful {
-        return Ok(buffer.try_reserve(additional).map_err(|_| Errno::NOMEM)?);
-    }
-    let deadline = Instant::now() + WAIT_MAX;
-    loop {
-        let turn = RESERVING.lock();
-        measure(STATUS.lock().as_ref());
-        if free(Claim::Buffer) >= additional || Instant::now() >= deadline {
-            // A cgroup would grant the allocation, and then kill the process.
-            let unused_bytes = simulated_unused_bytes().unwrap_or_else(|| UNUSED_BYTES.load(Relaxed));
-            if unused_bytes < (additional + 2 * floor()) as i64 {
-                return Err(Errno::NOMEM.into());
-            }
-            buffer.try_reserve_exact(additional).map_err(|_| Errno::NOMEM)?;
-            // The next measurement sees only pages that were written to.
-            buffer.resize(length + additional, 0);
-            buffer.truncate(length);
-            return Ok(());
-        }
-        drop(turn);
-        std::thread::sleep(POLL_INTERVAL);
-    }
-}
-
-/// Like [`reserve`], for work that has no way to fail. It waits until other buffers are freed.
-pub(crate) fn reserve_or_wait(buffer: &mut Vec<u8>, additional: usize) {
-    // During recovery and in tools, no other buffer will be freed.
-    while reserve(buffer, additional).is_err() && IS_ENFORCED.load(Relaxed) {
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    buffer.reserve(additional);
 }
 
 #[cfg(test)]

@@ -176,6 +176,7 @@ impl Vitals {
             departing: status.member.get().map_or_else(Vec::new, |member| member.departures.lock().clone()),
             needs_drain: status.drain_phase() != DrainPhase::Drained,
             memory_bytes: Some(memory::size()),
+            free_memory: Some(memory::records::lasting_free()),
             index_capacity: self.surroundings.latest().own_index_capacity,
             critical: Some(problems.critical().map(str::to_owned).collect()),
             unix_ms: None,
@@ -209,6 +210,7 @@ impl Vitals {
     fn publish_resources(&self) {
         let Some(member) = self.status.member.get() else { return };
         let cluster = self.cluster_resources(&member.peers);
+        memory::records::set_peers_free(cluster.peers_free_memory().unwrap_or(u64::MAX));
         memory::set_peers_size(cluster.peers_memory_bytes().unwrap_or(u64::MAX));
         self.surroundings.update(|surroundings| {
             surroundings.majority_disk = cluster.majority_disk();
@@ -274,6 +276,7 @@ fn resources_in(stats: &NodeStats, extras: &StatsExtras, age: Duration) -> Voter
         disk: DiskSpace::measured(stats.free_bytes, stats.size_bytes),
         file_bytes: stats.disk_bytes,
         memory_bytes: extras.memory_bytes,
+        free_memory: extras.free_memory,
         index_capacity: extras.index_capacity,
     }
 }

@@ -1,6 +1,7 @@
 //! Errors for clients. Each protocol maps a [`FaultKind`] to its own status or error code.
 
 use crate::replica::outcome::Cause;
+use crate::runtime::grants::account::NoMemory;
 use crate::storage::files::feature::NeedsUpgrade;
 use std::borrow::Cow;
 
@@ -90,6 +91,15 @@ impl Fault {
     /// Whether the request failed only for lack of a leader. It had no effect, and the next leader may run it.
     pub(crate) fn lacks_leader(&self) -> bool {
         matches!(self.kind, FaultKind::NotLeader | FaultKind::Moved | FaultKind::Busy(Cause::Leader))
+    }
+}
+
+impl From<NoMemory> for Fault {
+    fn from(_: NoMemory) -> Fault {
+        Fault::overload(
+            "the node has too little free memory for this request; nothing was done; try again, split the request, or \
+             give the nodes more memory",
+        )
     }
 }
 

@@ -31,9 +31,13 @@ pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// it has listed, and its origin.
 const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
 
-/// Returns [`ENTRY_BYTES_MAX`], or less if this node or a voter is small.
+/// The margin has room for a record of this size: a value of 16 MiB, with its key.
+pub(crate) const ANY_NODE_RECORD_BYTES: usize = 17 << 20;
+
+/// Returns [`ENTRY_BYTES_MAX`], or less if this node or a voter lacks the memory.
 pub(crate) fn entry_bytes_max() -> usize {
-    MemoryPlan::of(memory::smallest_size()).entry_bytes_max().min(ENTRY_BYTES_MAX as u64) as usize
+    let always = MemoryPlan::of(memory::smallest_size()).entry_bytes_max();
+    always.max(memory::records::room()).min(ENTRY_BYTES_MAX as u64) as usize
 }
 
 /// A change to a large string rewrites whole pieces of this size.
@@ -50,6 +54,8 @@ pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
+/// The most memory that such a read takes, with its reply.
+pub(crate) const READ_STEP_BYTES: usize = 4 << 20;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 /// The same on a full disk, where a pop must not take as much space as it frees.
@@ -82,6 +88,8 @@ pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
 /// The memory that an argument takes besides its bytes, if no meter counts it: for its position, and for the reply or
 /// the open collection that a command keeps for each argument.
 pub(crate) const ARGUMENT_OVERHEAD: usize = 128;
+/// The same for a request that is dispatched: its slot, its job, and its copy for the next leader.
+pub(crate) const REQUEST_STEP_BYTES: usize = 512;
 /// Below feature level 3 the leader may run release 0.2.0, which cannot parse more.
 pub(crate) const LEVEL_2_ARGUMENTS_MAX: usize = 1 << 20;
 /// Bytes of an inline command, or of the line that announces a length, as in Redis.

@@ -9,7 +9,7 @@ use crate::commands::streams::pending::idle_ms;
 use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::runtime::memory;
+use crate::runtime::grants;
 use crate::service::fault::Fault;
 use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX, entry_bytes_max};
 use crate::service::replies::reply::Reply;
@@ -256,7 +256,7 @@ impl DeliveryRoom {
             return Ok(DeliveryRoom { entries, bytes: DELIVERED_BYTES_MAX });
         }
         if txn.has_feature(Feature::LargeEntries)? {
-            let log_bytes = entry_bytes_max().min(memory::for_command() / Self::MEMORY_FACTOR);
+            let log_bytes = entry_bytes_max().min(grants::run::available() / Self::MEMORY_FACTOR);
             let fitting = log_bytes / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
             entries = (fitting as u64).clamp(entries, COUNTED_DELIVERIES_MAX);
         }

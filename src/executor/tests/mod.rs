@@ -15,8 +15,9 @@ use crate::replica::event::{Request, Slot};
 use crate::replica::listed::void_if_stale;
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
+use crate::runtime::grants::run::COMMAND_BYTES_MIN;
+use crate::runtime::memory::Claim;
 use crate::runtime::memory::fixture::FreeMemory;
-use crate::runtime::memory::{COMMAND_BYTES_MIN, Claim};
 use crate::service::limits::{OPERATIONS_MAX, READ_KEYS_MAX};
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
@@ -437,16 +438,23 @@ fn without_free_memory_a_large_transaction_ends_without_effect_and_a_small_one_c
         }
     };
     let mut leader = Leader::new(2);
-    let shortage = FreeMemory::set(Claim::Client, 0);
+    let shortage = FreeMemory::set(Claim::Command, 0);
     leader.add(holding(b"large", 2 * COMMAND_BYTES_MIN));
-    leader.run();
+    for _ in 0..3 {
+        assert!(leader.finished.is_empty(), "the transaction waits for memory");
+        leader.scheduler.now += crate::executor::shortage::WAIT;
+        leader.scheduler.unpark();
+        leader.run();
+    }
     leader.commit();
     let (_, outcome) = leader.finished.pop().expect("the transaction has ended");
     assert!(matches!(outcome, JobOutcome::Error(fault) if fault.text.contains("than the node has free")));
     assert!(leader.values.store.lookup(b"large").is_none());
     leader.add(holding(b"small", COMMAND_BYTES_MIN / 2));
     assert_eq!(leader.results(), [Some(1)]);
-    drop(shortage);
     leader.add(holding(b"large", 2 * COMMAND_BYTES_MIN));
+    leader.run();
+    drop(shortage);
+    leader.scheduler.unpark();
     assert_eq!(leader.results(), [Some(1)]);
 }

@@ -27,6 +27,7 @@
 //! | 9 | when this was sent, in milliseconds of Unix time by the sender's clock, in 8 bytes; absent up to 0.3.0 |
 //! | 10 | the numbers of the members with which the sender is linked both ways, in 4 bytes each; absent up to 0.4.0 |
 //! | 11 | like tag 9, by the last agreed time that the sender carries; absent if it carries none, and up to 0.4.0 |
+//! | 13 | the sender's free memory, apart from passing work, in 8 bytes; absent up to 0.4.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -47,6 +48,7 @@ const ADMIN_URL: u16 = 3;
 const CRITICAL: u16 = 4;
 const INDEX_CAPACITY: u16 = 5;
 const MEMORY_BYTES: u16 = 6;
+const FREE_MEMORY: u16 = 13;
 const DEPARTING: u16 = 7;
 const NEEDS_DRAIN: u16 = 8;
 const UNIX_MS: u16 = 9;
@@ -66,6 +68,8 @@ pub(crate) struct StatsExtras {
     pub(crate) index_capacity: Option<u64>,
     /// The limit on its memory.
     pub(crate) memory_bytes: Option<u64>,
+    /// Its free memory, apart from passing work.
+    pub(crate) free_memory: Option<u64>,
     /// The members that the node, as the leader, is about to remove.
     pub(crate) departing: Vec<NodeId>,
     /// The node accepts clients, or still has some.
@@ -207,6 +211,7 @@ impl NodeStats {
                     extras.critical = Some(causes.split_terminator(',').take(CAUSES_MAX).map(str::to_owned).collect());
                 }
                 INDEX_CAPACITY => extras.index_capacity = Some(item.u64()?),
+                FREE_MEMORY => extras.free_memory = Some(item.u64()?),
                 MEMORY_BYTES => extras.memory_bytes = Some(item.u64()?),
                 DEPARTING => extras.departing = decode_members(item.rest()),
                 NEEDS_DRAIN => extras.needs_drain = true,
@@ -236,6 +241,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(bytes) = extras.memory_bytes {
             put_item(head, MEMORY_BYTES, &bytes.to_le_bytes());
+        }
+        if let Some(bytes) = extras.free_memory {
+            put_item(head, FREE_MEMORY, &bytes.to_le_bytes());
         }
         if !extras.departing.is_empty() {
             put_item(head, DEPARTING, &encode_members(&extras.departing));

@@ -46,6 +46,10 @@ impl Status {
     pub(crate) const STOPPED: Status = Status::constant(Code::Unavailable, "etcdserver: server stopped");
     pub(crate) const NO_SPACE: Status =
         Status::constant(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
+    pub(crate) const NO_MEMORY: Status = Status::constant(
+        Code::ResourceExhausted,
+        "the call needs more memory than the node has free; use smaller ranges, or add memory",
+    );
     pub(crate) const TOO_MANY_REQUESTS: Status =
         Status::constant(Code::ResourceExhausted, "etcdserver: too many requests");
     pub(crate) const COMPACTED: Status =

@@ -16,7 +16,6 @@ use crate::keyspace::command::{Call, Command, flags, has_arity};
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::protocols::resp::encode::{self, put_request};
 use crate::protocols::resp::parse::{ParseProgress, Split, split};
-use crate::service::budgets::input_budget::check_argument_count;
 use crate::service::fault::Fault;
 use crate::service::scripts::script_cache::Script;
 use crate::service::session::SharedState;
@@ -122,7 +121,6 @@ fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
         commands::find(&args[0]).or_else(|| INTERNAL.iter().copied().find(|command| args.is(0, command.name)));
     let unknown = || format!("the leader does not know the command '{}' in this form; upgrade all nodes", args.text(0));
     let command = command.filter(|command| has_arity(args.len(), command.arity)).ok_or_else(unknown)?;
-    check_argument_count(args.len())?;
     let limit = shared.limits.value_bytes_max as usize;
     if args.wire().len() > limit && args.from(0).any(|arg| arg.len() > limit) {
         return Err(format!("a value is over the leader's limit of {limit} bytes (--max-value-bytes)").into());
@@ -136,9 +134,16 @@ fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
 
 /// Decodes the transaction that begins with `head`, and takes its commands off `bytes`.
 fn multi<'a>(head: &Args<'_>, bytes: &mut &'a [u8], shared: &SharedState) -> Result<Action<'a>, Fault> {
-    let queued = |args: Args<'_>| match args.get(1) {
-        Some(reply) if args.is(0, "ANSWERED") => Ok(QueuedCommand::Answered(Args::default(), reply.to_vec())),
-        _ => call(args, shared).map(|call| QueuedCommand::Call(call.to_static())),
+    let mut covered = Ok(());
+    let queued = |args: Args<'_>| {
+        if covered.is_ok() {
+            covered = args.cover_copy(&shared.limits);
+        }
+        covered.clone()?;
+        match args.get(1) {
+            Some(reply) if args.is(0, "ANSWERED") => Ok(QueuedCommand::Answered(Args::default(), reply.to_vec())),
+            _ => call(args, shared).map(|call| QueuedCommand::Call(call.to_static())),
+        }
     };
     // Consume all commands of the transaction, even after an invalid one.
     let count = head.text(1).parse().unwrap_or(0);

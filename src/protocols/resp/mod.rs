@@ -46,6 +46,7 @@ mod revocation;
 mod select;
 mod sentinel;
 mod session;
+mod session_memory;
 mod slowlog;
 mod state;
 mod subscribe;
@@ -72,8 +73,9 @@ use crate::protocols::resp::parse::{ParseProgress, Split, split};
 use crate::protocols::resp::session::SessionCommand;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::runtime::crash;
+use crate::runtime::grants::step;
+use crate::runtime::memory::Claim;
 use crate::service::bans::RequestLabel;
-use crate::service::budgets::input_budget::check_argument_count;
 use crate::service::fault::Fault;
 use crate::service::limits::{LEVEL_2_ARGUMENTS_MAX, LONG_TIMEOUT_MS};
 use crate::service::replies::format::ReplyFormat;
@@ -156,7 +158,11 @@ impl Resp {
             commands::resolve(&mut call, &context.shared.scripts).map_err(Stop::Abort)?;
         }
         if let Some(queue) = &mut self.state.transaction.queue {
+            call.args.cover_copy(&context.shared.limits).map_err(Stop::Abort)?;
             return Ok(Action::Done(queue.push(QueuedCommand::Call(call.to_static()))?));
+        }
+        if command.has(flags::BLOCKS) {
+            step::cover(Claim::Request, 2 * call.args.working_memory(), context.shared.limits.longer_timeout())?;
         }
         if command.has(flags::BLOCKS)
             && let Some(awaited) = Awaited::of(command, &call.args)
@@ -183,6 +189,10 @@ impl Resp {
         }
         if !(row.has(session::NO_LOGIN) || self.state.sentinel.is_some() || is_queueing && ends_transaction) {
             self.check_login(context)?;
+        }
+        // WATCH asks by itself, because its refusal must make EXEC fail.
+        if row.name != "watch" {
+            session_memory::cover(row.name, args, &context.shared.limits).map_err(Stop::Abort)?;
         }
         let label = RequestLabel { permissions: &context.caller.permissions(), command: row.name };
         let fingerprint = || label.fingerprint(args.database, args.from(1));
@@ -312,7 +322,6 @@ impl Protocol for Resp {
             _ if args.len() > LEVEL_2_ARGUMENTS_MAX && !Feature::LargeEntries.is_available_at(context.level) => {
                 Err(Stop::Abort(TOO_MANY_ARGUMENTS.into()))
             }
-            _ if let Err(fault) = check_argument_count(args.len()) => Err(Stop::Abort(fault)),
             Some(command) => self.call(command, args, context),
             None => match session::find(&args[0], self.state.sentinel.is_some()) {
                 Some(row) if row.name == "quit" => return Decoded::Last(self.state.format(), Reply::OK, bytes),

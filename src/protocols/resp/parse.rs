@@ -4,8 +4,16 @@
 use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::{Args, Spans};
 use crate::protocols::resp::encode::put_request;
+use crate::runtime::grants::account::LASTING_SHORTAGE;
+use crate::runtime::grants::step;
+use crate::runtime::memory::Claim;
 use crate::service::limits::{ARGUMENTS_MAX, LINE_BYTES_MAX, REQUEST_BYTES_MAX};
 use std::borrow::Cow;
+use std::ops::Range;
+
+const UNGRANTED_ARGUMENTS_MAX: usize = 4 << 10;
+const EMPTY_ARGUMENT: &str = "$0\r\n\r\n";
+const NO_MEMORY: &str = "the node has too little free memory for so many arguments; split the request, or add memory";
 
 /// Whether a connection that begins with this byte speaks the Redis protocol.
 pub(crate) fn begins_redis(first: u8) -> bool {
@@ -65,6 +73,11 @@ fn array<'a>(
         *progress = ParseProgress { at: next, left: count as usize };
     }
     let mut spans = Spans::new();
+    if !resumed && progress.left > UNGRANTED_ARGUMENTS_MAX {
+        let count = progress.left.min(bytes.len() / EMPTY_ARGUMENT.len());
+        step::cover(Claim::Request, count * size_of::<Range<u32>>(), LASTING_SHORTAGE).map_err(|_| NO_MEMORY)?;
+        spans.reserve_exact(count);
+    }
     // Many arguments may follow: let the buffer double.
     let unknown = || (2 * bytes.len()).min(REQUEST_BYTES_MAX).max(bytes.len() + 1);
     while progress.left > 0 {

@@ -17,7 +17,8 @@ use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::replica::event::Slot as SlotId;
-use crate::service::budgets::input_budget::check_argument_count;
+use crate::runtime::grants::step::{self, Step};
+use crate::runtime::memory::Claim;
 use crate::service::budgets::memory::Share;
 use crate::service::fault::Fault;
 use crate::service::limits::SENTINEL_SESSION_BYTES;
@@ -52,8 +53,6 @@ pub(super) fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -
     if state.transaction.queue.is_some() {
         return Err("a transaction cannot change subscriptions".into());
     }
-    // Each name is copied, and gets a confirmation.
-    check_argument_count(2 * args.len())?;
     state.local = Some(LocalCommand::Subscribe(args.to_static()));
     Ok(Reply::Silent)
 }
@@ -88,8 +87,16 @@ pub(super) fn run(
         "ssubscribe" | "sunsubscribe" => SubscriptionKind::ShardChannel,
         _ => SubscriptionKind::Channel,
     };
-    let names: Vec<Box<[u8]>> = args.from(1).map(Box::from).collect();
     client.pipeline.wait_for_replies()?;
+    let _step = Step::begin();
+    // Each name is copied, and gets a confirmation.
+    if let Err(shortage) =
+        step::cover(Claim::Request, 4 * args.working_memory(), client.node().shared.limits.longer_timeout())
+    {
+        client.reply(format, Fault::from(shortage));
+        return Ok(Flow::Continue);
+    }
+    let names: Vec<Box<[u8]>> = args.from(1).map(Box::from).collect();
     if command.ends_with("unsubscribe") {
         let reply = unsubscribe(state.subscriptions.as_mut(), kind, names, format, &command);
         let slot = client.session.replies.reserve_slot();

@@ -17,6 +17,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, check_key};
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::keyspace::txn::{CommandResult, Stop};
+use crate::protocols::resp::session_memory;
 use crate::protocols::resp::state::{LocalCommand, MultiQueue, MultiState, RespState};
 use crate::service::fault::Fault;
 use crate::service::limits::{WATCHED_BYTES_MAX, WATCHED_KEYS_MAX};
@@ -118,6 +119,7 @@ fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &A
     for key in args.from(1) {
         check_key(key, &context.shared.limits)?;
     }
+    session_memory::cover("watch", args, &context.shared.limits)?;
     let keys = new_keys(&transaction.watched, args);
     let count = transaction.watched.len() + keys.len();
     let bytes: usize = keys.iter().map(|key| key.len()).sum();

@@ -7,7 +7,7 @@ thread_local! {
     static UNUSED_BYTES: Cell<Option<i64>> = const { Cell::new(None) };
 }
 
-pub(super) fn simulated_unused_bytes() -> Option<i64> {
+pub(in crate::runtime) fn simulated_unused_bytes() -> Option<i64> {
     UNUSED_BYTES.get()
 }
 

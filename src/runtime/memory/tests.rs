@@ -32,22 +32,13 @@ fn a_simulated_shortage_ends_with_its_guard_and_spares_other_threads() {
 fn a_shortage_stops_keys_then_clients_then_buffers() {
     // the claim without free memory, whether each claim is served, the reply buffer, whether the process is overdrawn
     let cases = [
-        (Claim::Index, [false, true, true], SMALL_BYTES, false),
+        (Claim::Index, [false, true, true], BUDGET_BYTES_MIN, false),
         (Claim::Client, [false, false, true], SHORT_REPLY_BUFFER_BYTES, false),
         (Claim::Buffer, [false, false, false], SHORT_REPLY_BUFFER_BYTES, true),
     ];
     for (exhausted, served, buffer, overdrawn) in cases {
         let _shortage = FreeMemory::set(exhausted, 0);
-        assert_eq!([Claim::Index, Claim::Client, Claim::Buffer].map(|claim| free(claim) > 0), served);
-        assert_eq!((reply_buffer(SMALL_BYTES), is_overdrawn()), (buffer, overdrawn), "{exhausted:?}");
+        assert_eq!([Claim::Index, Claim::Client, Claim::Buffer].map(|claim| balance(claim) > 0), served);
+        assert_eq!((reply_buffer(BUDGET_BYTES_MIN), is_overdrawn()), (buffer, overdrawn), "{exhausted:?}");
     }
-}
-
-#[test]
-fn only_a_large_buffer_is_refused_at_the_limit() {
-    let _shortage = FreeMemory::set(Claim::Buffer, -Claim::Buffer.kept_bytes());
-    let mut buffer = Vec::new();
-    assert!(reserve(&mut buffer, SMALL_BYTES).is_ok());
-    let error = reserve(&mut buffer, SMALL_BYTES + 1).expect_err("no memory is free");
-    assert_eq!((error.kind(), buffer.capacity()), (io::ErrorKind::OutOfMemory, 0));
 }

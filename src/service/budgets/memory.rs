@@ -13,17 +13,22 @@
 //! links never wait for a share. While the [node is short of memory](crate::runtime::memory), the shares shrink.
 
 use crate::replica::admission::AdmissionControl;
-use crate::runtime::memory;
+use crate::runtime::grants::account::NoMemory;
+use crate::runtime::grants::step;
 use crate::runtime::memory::limit::Ceiling;
+use crate::runtime::memory::{self, Claim};
 use crate::runtime::memory_plan::ClientShares;
 use crate::service::budgets::input_budget::InputBudget;
 use crate::service::budgets::message_holders::MessageHolders;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
 
 /// A shortage of the node does not refuse a reservation of this size, such as the one of a blocked worker.
 const SPARED_BYTES: usize = 16 << 10;
+
+const OUTPUT_POLL: Duration = Duration::from_millis(20);
 
 /// The shares.
 #[derive(Clone, Debug)]
@@ -58,6 +63,22 @@ impl ClientMemory {
             watch: Share::new(limit(|shares| shares.watch), Arc::default()),
             message: Share::new(limit(|shares| shares.message), Arc::default()),
             message_holders: Arc::default(),
+        }
+    }
+
+    /// Waits until the current step may make replies. In a shortage, earlier steps may have filled the output share
+    /// meanwhile.
+    pub(crate) fn cover_replies(&self, bytes: usize, timeout: Duration) -> Result<(), NoMemory> {
+        let mut left = timeout;
+        let mut began = None;
+        loop {
+            step::cover(Claim::Read, bytes, left)?;
+            if !self.output.is_exhausted() || !memory::is_short() {
+                return Ok(());
+            }
+            step::pause();
+            left = timeout.checked_sub(began.get_or_insert_with(Instant::now).elapsed()).ok_or(NoMemory)?;
+            std::thread::sleep(OUTPUT_POLL);
         }
     }
 

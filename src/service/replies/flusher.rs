@@ -44,6 +44,9 @@ pub(crate) trait BlockedClient: Send + Sync {
     /// Whether authentication is required and the client has not logged in.
     fn is_unauthenticated(&self) -> bool;
 
+    /// Whether its replies may hold popped items. Such clients are evicted last.
+    fn is_worker(&self) -> bool;
+
     /// Closes the connection because the output memory of the node is exhausted.
     fn evict_for_memory(self: Arc<Self>);
 }
@@ -84,6 +87,8 @@ impl Flusher {
         // be closed.
         let round = (current_limits().stall_time / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         let mut watched: Vec<Arc<dyn BlockedClient>> = Vec::new();
+        // So many of the first have been blocked since the last round. A crowd that reads in turn is not among them.
+        let mut lasting = 0;
         let mut last_round = Instant::now();
         let mut was_exhausted = false;
         let check_interval = round / CHECKS_PER_ROUND;
@@ -96,19 +101,27 @@ impl Flusher {
             }
             let limits = current_limits();
             let mut ready = ready.into_iter();
+            let mut position = 0;
             watched.retain(|connection| {
                 // `ready` has an item for each connection that has a socket.
                 let is_ready = match connection.descriptor() {
                     Some(_) => ready.next().unwrap_or(true),
                     None => false,
                 };
-                if is_ready || try_all { Arc::clone(connection).flush(limits) } else { true }
+                let is_blocked = if is_ready || try_all { Arc::clone(connection).flush(limits) } else { true };
+                if is_blocked {
+                    position += 1;
+                } else if position < lasting {
+                    lasting -= 1;
+                }
+                is_blocked
             });
             if try_all {
                 let is_exhausted_now = is_exhausted();
                 if was_exhausted && is_exhausted_now {
-                    evict_for_memory(&watched, round, &is_exhausted);
+                    evict_for_memory(&watched[..lasting], round, &is_exhausted);
                 }
+                lasting = watched.len();
                 was_exhausted = is_exhausted_now;
             }
             if !is_exhausted() {
@@ -158,7 +171,7 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
     }
     // Watchers have no bytes in the output share.
     holders.retain(|(unsent, _)| *unsent > 0);
-    holders.sort_unstable_by_key(|(unsent, _)| Reverse(*unsent));
+    holders.sort_unstable_by_key(|(unsent, client)| (client.is_worker(), Reverse(*unsent)));
     for (rank, (_, client)) in holders.into_iter().enumerate() {
         if is_exhausted() && (rank == 0 || Arc::clone(client).has_stalled(round)) {
             Arc::clone(client).evict_for_memory();
@@ -169,7 +182,7 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
 /// The commands of stalled clients refill the share after each eviction, so others cannot wait a round for each.
 fn evict_largest_if_stalled(watched: &[Arc<dyn BlockedClient>], round: Duration) {
     let holders = watched.iter().map(|client| (Arc::clone(client).unsent(), client));
-    if let Some((1.., largest)) = holders.max_by_key(|(unsent, _)| *unsent)
+    if let Some((1.., largest)) = holders.max_by_key(|(unsent, client)| (*unsent > 0 && !client.is_worker(), *unsent))
         && Arc::clone(largest).has_stalled(round)
     {
         Arc::clone(largest).evict_for_memory();

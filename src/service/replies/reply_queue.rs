@@ -10,6 +10,7 @@
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
+use crate::runtime::grants::step;
 use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
@@ -132,6 +133,7 @@ pub struct ReplyQueue {
     settled: AtomicU64,
     has_returned: AtomicBool,
     processor: AtomicUsize,
+    is_worker: AtomicBool,
 }
 
 #[derive(Default)]
@@ -184,6 +186,7 @@ impl ReplyQueue {
             settled: AtomicU64::new(0),
             has_returned: AtomicBool::new(false),
             processor: AtomicUsize::new(0),
+            is_worker: AtomicBool::new(false),
         }
     }
 
@@ -212,6 +215,11 @@ impl ReplyQueue {
 
     pub(crate) fn set_processor(&self, processor: usize) {
         self.processor.store(processor, Relaxed);
+    }
+
+    /// Notes that the client pops items, which would be lost with its unread replies.
+    pub(crate) fn note_worker(&self) {
+        self.is_worker.store(true, Relaxed);
     }
 
     /// Returns the id that the next pushed slot will get.
@@ -421,6 +429,7 @@ impl ReplyQueue {
             if let Some(result) = done {
                 return result;
             }
+            step::pause();
             // An unpark between the unlock and this call is not lost.
             if is_blocked { std::thread::park_timeout(SENDS_FIRST_TIME) } else { std::thread::park() }
         }
@@ -613,8 +622,8 @@ impl ReplyQueue {
     #[cold]
     fn evict_if_overdrawn(&self, state: &mut QueueState) {
         let has_grown = !state.slots.is_closed() && state.slots.unsent() > state.charged;
-        let has_socket = self.sink.descriptor().is_some();
-        if has_grown && has_socket && state.share(&self.outlet.memory).is_exhausted() && memory::is_overdrawn() {
+        let may_close = self.sink.descriptor().is_some() && !self.is_worker();
+        if has_grown && may_close && state.share(&self.outlet.memory).is_exhausted() && memory::is_overdrawn() {
             log::info!(target: "client_cut", "{self:?}: closed, the node has no memory left for its unread replies");
             self.outlet.metrics.connections_cut.increment();
             self.close_locked(state);
@@ -697,6 +706,10 @@ impl BlockedClient for ReplyQueue {
 
     fn is_unauthenticated(&self) -> bool {
         self.sink.is_unauthenticated()
+    }
+
+    fn is_worker(&self) -> bool {
+        self.is_worker.load(Relaxed)
     }
 
     fn evict_for_memory(self: Arc<Self>) {

@@ -1,7 +1,7 @@
 //! Collects the keys of a hint. They are held only in the hint's encoding, so building a hint takes little more than
 //! twice its size in memory.
 
-use crate::runtime::memory::{self, SMALL_BYTES};
+use crate::runtime::grants::buffers::{self, SMALL_BYTES};
 use crate::storage::files::hint::{self, HintKey, HintKeys, HintLog, key_at};
 use crate::storage::files::segment::SegmentHeader;
 
@@ -37,7 +37,7 @@ impl HintBuilder {
         }
         let length = self.encoded.len();
         if length >= SMALL_BYTES && self.encoded.capacity() - length < KEY_FIELDS_BYTES_MAX + key.key.len() {
-            memory::reserve_or_wait(&mut self.encoded, SMALL_BYTES + length / 4);
+            buffers::reserve_or_wait(&mut self.encoded, SMALL_BYTES + length / 4);
         }
         key.encode(&mut self.encoded);
     }
@@ -72,7 +72,7 @@ impl HintBuilder {
         }
         self.encoded.shrink_to_fit();
         let mut sorted = Vec::new();
-        memory::reserve_or_wait(&mut sorted, self.encoded.len());
+        buffers::reserve_or_wait(&mut sorted, self.encoded.len());
         let mut keys = HintKeys { bytes: &self.encoded, at: 0 };
         let mut items = Vec::with_capacity(keys.clone().count());
         while let Some((position, _)) = keys.next_placed() {

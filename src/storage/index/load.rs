@@ -1,6 +1,7 @@
 //! Loads the index from hints at startup. Runs before any entry is applied, and reads no records.
 
 use crate::error::Result;
+use crate::runtime::memory::records::note_stored;
 use crate::storage::disk::Disk;
 use crate::storage::files::data_file::ValueFile;
 use crate::storage::files::hint::{self, Hint, HintKey};
@@ -96,6 +97,7 @@ pub(in crate::storage) fn apply_tombstones(store: &Store, hint: &Hint) {
 /// Converts a key of a hint to its form in the index: key, version, and the value (`None` for a tombstone).
 fn index_entry(segment: u32, key: HintKey<'_>) -> (&[u8], u64, Option<IndexedValue>) {
     let HintKey { key, version, offset, record_bytes, value_bytes, expires_at, typed } = key;
+    note_stored(record_bytes.into());
     let value = value_bytes.map(|value_bytes| {
         let entry =
             ValueEntry::new(version, Location { segment, offset, bytes: record_bytes }, value_bytes, expires_at > 0);

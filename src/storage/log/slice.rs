@@ -5,7 +5,7 @@
 //! never affect what is sent.
 
 use crate::error::{Error, Result};
-use crate::runtime::memory;
+use crate::runtime::grants::buffers;
 use crate::storage::files::record;
 use crate::storage::files::segment::{Chunk, Segment};
 use crate::storage::log::segment::LogSegment;
@@ -86,7 +86,7 @@ impl LogSlice {
     /// Appends the records, back to back, to `out`. Records from a file are verified, and corruption is reported as
     /// [`crate::error::Error::Corrupt`] with file and offset. An error leaves `out` unchanged.
     pub fn write_to(&self, out: &mut Vec<u8>) -> Result<()> {
-        memory::reserve(out, self.bytes() as usize).map_err(|source| Error::io("copy log entries")(source))?;
+        buffers::reserve(out, self.bytes() as usize).map_err(|source| Error::io("copy log entries")(source))?;
         match self {
             LogSlice::Staged { chunk, start, end } => {
                 out.extend_from_slice(&chunk.bytes()[*start..*end]);

@@ -3,7 +3,7 @@
 use super::context::{Context, Failure};
 use crate::error::Error;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::runtime::memory;
+use crate::runtime::grants::run::RunMemory;
 use crate::service::budgets::memory::Reservation;
 use crate::service::limits::Limits;
 use crate::service::replies::format::unreadable;
@@ -111,6 +111,7 @@ pub(super) struct Scanner<'a> {
     /// The executor has none: it runs one call at a time.
     reservation: Option<Reservation>,
     memory_max: usize,
+    run: RunMemory,
     /// The bytes in use. The reservation may be larger.
     held: usize,
 }
@@ -129,6 +130,7 @@ impl<'a> Scanner<'a> {
             unclocked: 0,
             reservation: Some(context.output.reservation()),
             memory_max: context.output.limit(),
+            run: RunMemory::begin(),
             held: 0,
         }
     }
@@ -142,8 +144,8 @@ impl<'a> Scanner<'a> {
             deadline: Some(Instant::now() + limits.command_time),
             unclocked: 0,
             reservation: None,
-            // The encoded reply is a second copy.
-            memory_max: limits.command_memory.get().min(memory::for_command() / 2),
+            memory_max: limits.command_memory.get(),
+            run: RunMemory::begin(),
             held: 0,
         }
     }
@@ -176,7 +178,13 @@ impl<'a> Scanner<'a> {
     pub(super) fn hold(&mut self, bytes: usize) -> Result<(), Halt> {
         self.held += bytes;
         let fits = self.held <= self.memory_max;
-        let Some(reservation) = &mut self.reservation else { return if fits { Ok(()) } else { Err(Halt::NoMemory) } };
+        let Some(reservation) = &mut self.reservation else {
+            if !fits {
+                return Err(Halt::NoMemory);
+            }
+            // The encoded reply is a second copy.
+            return Ok(self.run.cover(self.held, self.held).map_err(|_| Status::NO_MEMORY)?);
+        };
         if !fits {
             return Err(Status::reply_exceeds(self.memory_max).into());
         }

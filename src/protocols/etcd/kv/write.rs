@@ -19,7 +19,6 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::runtime::crash;
-use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::replies::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
@@ -202,10 +201,6 @@ fn propose(
         Err(Halt::Status(status)) => Ok(Err(status)),
         Err(Halt::OverBudget | Halt::OutOfTime) => {
             Err(Stop::beyond_limit("the call takes longer than --command-time; use smaller ranges"))
-        }
-        Err(Halt::NoMemory) if memory::for_command() / 2 < txn.shared.limits.command_memory.get() => {
-            let text = "the call needs more memory than the node has free; use smaller ranges, or add memory";
-            Ok(Err(Status::new(Code::ResourceExhausted, text)))
         }
         Err(Halt::NoMemory) => Err(Stop::beyond_limit("the call needs more than --command-memory; use smaller ranges")),
         Err(Halt::Overtaken) => Err(Stop::Rerun(Reason::Overtaken)),

@@ -6,7 +6,7 @@
 use super::calls::{Calls, OpenCall};
 use super::head::{RequestHead, Verb};
 use super::memory::Shortage;
-use super::requests::{Next, Requests};
+use super::requests::{Next, Requests, cover_decoding};
 use super::response::{Body, ResponseHead, http_status};
 use super::routes::{Encoding, Page, Route};
 use super::steering::{Dismissal, NOT_SENT, Steering};
@@ -530,6 +530,7 @@ impl Running {
                 Next::Complete(_) | Next::Nothing | Next::End => true,
             };
             self.charge(requests.len())?;
+            self.open.charge.note_received(requests.len(), !matches!(next, Next::Partial(_)));
             match next {
                 Next::Nothing if is_streaming => return Ok((false, None)),
                 Next::Nothing | Next::Partial(_) => {
@@ -548,6 +549,7 @@ impl Running {
                     if is_streaming && !self.open.call.wants_request() {
                         return Ok((true, None));
                     }
+                    cover_decoding(length, self.open.method, limits)?;
                     self.open.call.receive(requests.take(length, self.encoding, self.open.method, limits)?);
                     if !is_streaming {
                         // The message stays charged while the service works on it.

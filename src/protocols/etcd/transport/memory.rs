@@ -7,6 +7,8 @@
 //!   for that holds none of this share, and one that has its reservation waits for nothing but its client. So partial
 //!   messages cannot deadlock.
 
+use crate::runtime::grants::account::Grant;
+use crate::runtime::memory::Claim;
 use crate::service::budgets::input_budget::{FREE_BYTES, InputBudget};
 use crate::service::budgets::memory::{ClientMemory, Reservation};
 use crate::service::limits::Limits;
@@ -55,11 +57,13 @@ pub(super) struct Charge {
     memory: Rc<ConnectionMemory>,
     small_bytes: usize,
     large_bytes: usize,
+    /// Covers the part of a large message that has not arrived.
+    grant: Option<Grant>,
 }
 
 impl Charge {
     pub(super) fn new(memory: &Rc<ConnectionMemory>) -> Charge {
-        Charge { memory: Rc::clone(memory), small_bytes: 0, large_bytes: 0 }
+        Charge { memory: Rc::clone(memory), small_bytes: 0, large_bytes: 0, grant: None }
     }
 
     /// Sets what the call holds besides a large message. Shrinking always succeeds.
@@ -95,12 +99,24 @@ impl Charge {
             return Err(Shortage::Unauthenticated);
         }
         let exceeds_connection_limit = large_bytes.get() > 0 && large_bytes.get() + bytes > *large_bytes_max;
+        let grant = Grant::try_take(Claim::Input, bytes).map_err(|_| Shortage::Exhausted)?;
         if exceeds_connection_limit || !input.try_reserve(bytes) {
             return Err(Shortage::Exhausted);
         }
         large_bytes.update(|held| held + bytes);
         self.large_bytes = bytes;
+        self.grant = Some(grant);
         Ok(())
+    }
+
+    /// Notes that so many bytes of the large message have arrived.
+    pub(super) fn note_received(&mut self, bytes: usize, is_complete: bool) {
+        if let Some(grant) = &mut self.grant {
+            grant.spend(grant.bytes().saturating_sub(self.large_bytes.saturating_sub(bytes)));
+        }
+        if is_complete {
+            self.grant = None;
+        }
     }
 
     /// Releases the reservation of a large message, if there is one.
@@ -109,6 +125,7 @@ impl Charge {
             self.memory.large_bytes.update(|held| held - self.large_bytes);
             self.memory.input.release(self.large_bytes);
             self.large_bytes = 0;
+            self.grant = None;
         }
     }
 }

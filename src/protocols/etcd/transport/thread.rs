@@ -15,6 +15,7 @@ use crate::net::tls::{Alpn, TLS_ONLY};
 use crate::protocols::etcd::call::Service;
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::runtime::bell::BellListener;
+use crate::runtime::grants::step::Step;
 use crate::runtime::wake::Wake;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::replies::flusher::timespec;
@@ -117,7 +118,9 @@ impl Socket<'_> {
             }
             self.follow_drain(&mut server);
             let now = Instant::now();
+            let step = Step::begin();
             let turn = server.advance(is_woken, now, &mut self.output);
+            drop(step);
             if has_ended && (give_up_at.is_none() || !self.output.is_empty() || self.blocked_since.is_some()) {
                 give_up_at = Some(now + hung_up_wait);
             }

@@ -23,8 +23,11 @@ use crate::protocols::resp::blocking::sleep::{Unblocker, has_refused_reply};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::revocation::RevocationCheck;
+use crate::runtime::grants::step::{self, Step};
+use crate::runtime::memory::Claim;
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
+use crate::service::limits::READ_STEP_BYTES;
 use crate::service::pubsub::Subscriptions;
 use crate::service::replies::format::ReplySummary;
 use crate::service::replies::reply::Reply;
@@ -212,6 +215,9 @@ impl<'a> Attempts<'a> {
     /// Reads this node's own state, which may be stale. Returns `None` if it has none yet.
     fn read_locally<T>(&self, read: impl FnOnce(&mut Txn<'_>) -> T) -> Option<T> {
         let node = self.client.node();
+        let _step = Step::begin();
+        // A small read always gets its turn.
+        step::cover(Claim::Read, READ_STEP_BYTES, Duration::MAX).ok()?;
         let permissions = self.client.session.caller.permissions();
         let mut view = SnapshotView::new(&node.attached.get()?.values, 0, node.level(), None);
         Some(read(&mut Txn::new(&mut view, &permissions, &node.shared).in_database(self.call.call.args.database)))

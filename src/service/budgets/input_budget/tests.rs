@@ -1,5 +1,4 @@
 use super::*;
-use crate::runtime::memory::fixture::FreeMemory;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,23 +83,4 @@ fn closing_ends_all_waits() {
     budget.close();
     assert_eq!(finished.recv_timeout(TIMEOUT), Ok(false));
     assert!(!budget.grow(&mut None, 0, 20, began + NEVER), "a later frame does not wait");
-}
-
-#[test]
-fn a_large_request_needs_free_memory_for_all_its_copies() {
-    let _shortage = FreeMemory::set(Claim::Client, 8 << 20);
-    for (bytes, is_admitted) in [(2 << 20, true), ((2 << 20) + 1, false)] {
-        assert_eq!(InputBudget::new(1 << 30).try_reserve(bytes), is_admitted);
-        assert_eq!(InputBudget::new(1 << 30).grow(&mut None, 0, bytes, Instant::now()), is_admitted);
-    }
-}
-
-#[test]
-fn only_small_requests_go_on_without_free_memory() {
-    let _shortage = FreeMemory::set(Claim::Buffer, 0);
-    for (bytes, is_admitted) in [(memory::SMALL_BYTES, true), (2 * memory::SMALL_BYTES, false)] {
-        assert_eq!(InputBudget::new(1 << 30).try_reserve(bytes), is_admitted);
-        assert_eq!(may_forward(bytes), is_admitted);
-        assert_eq!(check_argument_count(bytes / ARGUMENT_OVERHEAD).is_ok(), is_admitted);
-    }
 }

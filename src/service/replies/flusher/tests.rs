@@ -8,6 +8,7 @@ enum Kind {
     Reading,
     Stalled,
     Anonymous,
+    StalledWorker,
 }
 
 struct Stuck {
@@ -35,6 +36,10 @@ impl BlockedClient for Stuck {
 
     fn is_unauthenticated(&self) -> bool {
         self.kind == Anonymous
+    }
+
+    fn is_worker(&self) -> bool {
+        self.kind == StalledWorker
     }
 
     fn evict_for_memory(self: Arc<Self>) {
@@ -80,4 +85,11 @@ fn between_rounds_only_the_largest_client_is_evicted_and_only_if_it_has_stalled(
         evict_largest_if_stalled(&clients.clone().map(|client| client as Arc<dyn BlockedClient>), Duration::ZERO);
         assert_eq!(clients.map(|client| client.is_evicted.load(SeqCst)), [false, kind == Stalled]);
     }
+}
+
+#[test]
+fn a_client_with_popped_items_is_evicted_last() {
+    let clients = [(Stalled, 10), (StalledWorker, 30), (Stalled, 20)];
+    assert_eq!(evicted(clients, 35), [true, false, true]);
+    assert_eq!(evicted(clients, 25), [true; 3]);
 }
