@@ -60,6 +60,9 @@ help-all:
 	@echo '  browser-test       check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo '  fulldisk           fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
 	@echo '  memory-test        fill clusters in cgroups of 256 MiB and 1 GiB, then merge, back up, replace and restart; needs root'
+	@echo '  memory-crowd       the last part of memory-test: 300 clients send every command to small nodes; ARGS=--help lists the filters'
+	@echo '  memory-audit       one client sends every command, and the nodes check their grants; ARGS=--all tries all shapes'
+	@echo '  memory-sizes       the largest script, request, reply and index in 256 MiB, against the last release (or OLD=DIR)'
 	@echo '  eviction-test      overfill memory and disks with a cache, beside queues and locks; needs root, npm and Ruby'
 	@echo '  btrfs-test         fill a btrfs disk under a node; needs root and btrfs-progs'
 	@echo '  alerts-test        test the alert rules; needs promtool'
@@ -136,7 +139,7 @@ bench-build: cargo
 	@$(CARGO) build --release --workspace --bins
 
 python:
-	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.9 or later' >&2; exit 1; }
+	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.10 or later' >&2; exit 1; }
 
 test: cargo python
 	@CARGO='$(CARGO)' python3 -B tests/runner.py $(IN) $(ONLY:%=--only %)
@@ -447,6 +450,15 @@ scale-test: $(if $(NEW),,build)
 
 memory-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/scale/small_nodes.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@$(if $(ARGS),,$(call MEMORY_SCRIPT,crowd) $(SEED:%=--seed %))
+
+.PHONY: memory-crowd memory-audit memory-sizes
+MEMORY_SCRIPT = PYTHONPATH=tests/bench python3 -B tests/memory/$(1).py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH)
+memory-crowd memory-audit: $(if $(NEW),,build)
+	@$(call MEMORY_SCRIPT,$(@:memory-%=%)) $(SEED:%=--seed %) $(ARGS)
+
+memory-sizes: $(if $(NEW),,build)
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && $(call MEMORY_SCRIPT,largest) --old "$$old" $(ARGS)
 
 eviction-test: $(if $(NEW),,build) bullmq
 	@python3 -m venv $(BUILD)/queues/venv && \
