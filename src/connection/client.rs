@@ -408,6 +408,10 @@ impl ConnectedClient {
                 if !self.dispatched.is_empty() {
                     return Ok(0);
                 }
+                if !has_waited_for_grant {
+                    // A forwarded batch keeps its grant, which must not be that of an earlier step.
+                    step::pause();
+                }
                 self.pipeline.wait_for_replies()?;
                 if self.pipeline.time_left(first.timeout_ms) <= min_time {
                     break;
@@ -502,7 +506,6 @@ impl ConnectedClient {
         if self.history.has_gap || !follower_read::takes(requests) {
             return None;
         }
-        step::pause();
         let may_wait = || self.pipeline.time_left(requests[0].timeout_ms) > min_time;
         let (count, needs_leader) = match link.read_points.join()?.wait(may_wait) {
             Some(point) => follower_read::answer(&mut self.pipeline, requests, &self.sender, point),

@@ -37,8 +37,6 @@ const REQUESTS_MAX: usize = 1024;
 const ANSWERED_BYTES_MAX: usize = 64 << 10;
 /// So many requests are decoded together without a grant.
 const UNGRANTED_REQUESTS_MAX: usize = 32;
-/// The memory of a full batch, while it is decoded and dispatched.
-const BATCH_BYTES: usize = REQUESTS_MAX * REQUEST_STEP_BYTES;
 /// How often a paused request checks whether others need its memory.
 const FRAME_POLL: Duration = Duration::from_secs(1);
 
@@ -104,7 +102,8 @@ pub(crate) fn decode<'a>(
         if requests.len() >= REQUESTS_MAX || answered >= ANSWERED_BYTES_MAX {
             break Pause::Full;
         }
-        if requests.len() == UNGRANTED_REQUESTS_MAX && step::try_cover(Claim::Client, BATCH_BYTES).is_err() {
+        let needs_grant = requests.len() >= UNGRANTED_REQUESTS_MAX && requests.len().is_power_of_two();
+        if needs_grant && step::try_cover(Claim::Client, 2 * requests.len() * REQUEST_STEP_BYTES).is_err() {
             break Pause::Full;
         }
         let (bytes, pause) = match protocol.decode(&input[used..], context) {

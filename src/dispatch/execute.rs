@@ -117,13 +117,11 @@ pub(super) fn run(
     if let Err(fault) = pipeline.wait_for_memory(timeout_ms)? {
         return Ok(pipeline.answer(requests, fault));
     }
-    let ticket = match pipeline.admit(cost, requests.iter().any(Request::writes), timeout_ms)? {
+    let copies = 1 + pipeline.kept_copies();
+    let ticket = match pipeline.admit_with_copies(requests, copies, cost, requests.iter().any(Request::writes))? {
         Ok(ticket) => ticket,
         Err(fault) => return Ok(pipeline.answer(requests, fault)),
     };
-    if let Err(fault) = pipeline.cover_copies(requests, 1, cost) {
-        return Ok(pipeline.answer(requests, fault));
-    }
     if requests.iter().any(Request::takes_items) {
         pipeline.replies.note_worker();
     }

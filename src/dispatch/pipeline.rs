@@ -366,18 +366,33 @@ impl Pipeline {
         }
     }
 
-    /// Waits until the current step may make `copies` of admitted requests, and one more for the next leader. On
-    /// failure, releases their `cost`.
-    pub(super) fn cover_copies(&self, requests: &[Request<'_>], copies: usize, cost: usize) -> Result<(), Fault> {
-        let copies = copies + usize::from(self.term > 0);
+    /// Like [`Pipeline::admit`], and lets the current step make `copies` of the requests. A batch that waits for memory
+    /// holds none of the in-flight share, which would stop all other clients.
+    pub(super) fn admit_with_copies(
+        &mut self,
+        requests: &[Request<'_>],
+        copies: usize,
+        cost: usize,
+        writes: bool,
+    ) -> Result<Result<Ticket, Fault>, Interrupt> {
+        let timeout_ms = requests[0].timeout_ms;
         let bytes_of = |request: &Request<'_>| request.call().map_or(0, |call| call.args.memory());
         let bytes = copies * requests.iter().map(bytes_of).sum::<usize>();
-        let wait = |_| step::cover(Claim::Request, bytes, self.time_left(requests[0].timeout_ms));
-        let covered = step::try_cover(Claim::Request, bytes).or_else(wait);
-        if covered.is_err() {
+        loop {
+            let admitted = self.admit(cost, writes, timeout_ms)?;
+            if admitted.is_err() || step::try_cover(Claim::Request, bytes).is_ok() {
+                return Ok(admitted);
+            }
             self.node.outlet.memory.in_flight.release(cost);
+            if let Err(shortage) = step::cover(Claim::Request, bytes, self.time_left(timeout_ms)) {
+                return Ok(Err(shortage.into()));
+            }
         }
-        Ok(covered?)
+    }
+
+    /// Returns how many copies of its requests the client keeps for the next leader.
+    pub(super) fn kept_copies(&self) -> usize {
+        usize::from(self.term > 0)
     }
 
     /// Waits while the output share is exhausted; the flusher evicts the slowest client meanwhile. The inner error is

@@ -18,7 +18,7 @@ use crate::runtime::grants::step;
 use crate::runtime::memory::Claim;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
-use crate::service::limits::ARGUMENT_OVERHEAD;
+use crate::service::limits::{ARGUMENT_OVERHEAD, has_room_for_value};
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::session::SharedState;
@@ -104,7 +104,14 @@ impl<'a> WriteBatch<'a> {
         blind.records.reserve(estimate);
         for (at, call) in blind_writes(requests) {
             let start = blind.records.len();
-            let stop = call.run(&mut Txn::new(&mut blind, permissions, shared)).err().unwrap_or(Stop::NeedsExecutor);
+            let mut stop =
+                call.run(&mut Txn::new(&mut blind, permissions, shared)).err().unwrap_or(Stop::NeedsExecutor);
+            if !has_room_for_value(blind.records.len() - start) {
+                blind.records.truncate(start);
+                blind.proposal = None;
+                stop =
+                    Stop::beyond_limit("a voter has too little free memory for this value; give the nodes more memory");
+            }
             let Some(proposal) = blind.proposal.take() else {
                 if batch.requests.is_empty() {
                     return Err(stop);
@@ -187,14 +194,12 @@ impl<'a> WriteBatch<'a> {
         if pipeline.numbered(0).is_some_and(|request| request.follows_unrecorded()) {
             return Err(Interrupt::NotLeading);
         }
-        let ticket = match pipeline.admit(cost, true, requests[0].timeout_ms)? {
+        // An oversized batch is answered before a copy could be made.
+        let copies = if is_oversized { 0 } else { pipeline.kept_copies() };
+        let ticket = match pipeline.admit_with_copies(requests, copies, cost, true)? {
             Ok(ticket) => ticket,
             Err(fault) => return Ok(pipeline.answer(requests, fault)),
         };
-        // An oversized batch is answered before a copy could be made.
-        if !is_oversized && let Err(fault) = pipeline.cover_copies(requests, 0, cost) {
-            return Ok(pipeline.answer(requests, fault));
-        }
         let left_ms =
             pipeline.wait_for_reserved_keys(&attached.reserved, &records, ticket.timeout_ms, requests[0].timeout_ms);
         let Some(deadline_ms) = left_ms else {

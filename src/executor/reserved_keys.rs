@@ -3,6 +3,7 @@
 
 use crate::executor::reservations::{KeyReservations, Lapse, ReadRanges};
 use crate::keyspace::cells::Key;
+use crate::runtime::grants::step;
 use crate::service::scripts::long_work::ExecutorKind;
 use crate::storage::files::record::{self, operations};
 use crate::storage::index::prefixes::Prefixes;
@@ -78,6 +79,7 @@ impl ReservedKeys {
         let mut tables = self.tables.lock();
         while let Some(lapse) = blocked_until(&tables, records, Instant::now()) {
             let until = if let Lapse::At(time) = lapse { time.min(deadline) } else { deadline };
+            step::pause();
             let waited = self.changed.wait_until(&mut tables, until);
             if waited.timed_out() && until == deadline {
                 return None;

@@ -1,8 +1,7 @@
 //! A command that has run out of the node's memory waits for a moment. It runs again if clearly more memory becomes
 //! free, and otherwise ends with its error. So a command that can never fit does not occupy the executor repeatedly.
 
-use crate::runtime::allocator::release_free_memory;
-use crate::runtime::grants::account::totals;
+use crate::runtime::grants::account::{totals, trim_heap};
 use crate::runtime::grants::run::{self, COMMAND_BYTES_MIN};
 use crate::service::fault::Fault;
 use std::time::{Duration, Instant};
@@ -47,7 +46,7 @@ impl Shortage {
             return false;
         }
         if self.since.is_none() {
-            release_free_memory();
+            trim_heap();
         }
         let waited = now.saturating_duration_since(*self.since.get_or_insert(now));
         let available = run::available();

@@ -104,7 +104,7 @@ impl ForwardedBatch {
         let (requests, bytes) = fitting(requests);
         match credited_bytes(requests) {
             0 => (Claim::Request, COPIES * bytes),
-            credited => (Claim::Read, COPIES * bytes + credited),
+            credited => (Claim::Credit, COPIES * bytes + credited),
         }
     }
 
@@ -236,10 +236,11 @@ impl ForwardedBatch {
             if state.end.is_none() && state.consumed >= CREDIT_BYTES / 2 {
                 state.grant = None;
                 drop(state);
+                step::pause();
                 pipeline.wait_for_client()?;
                 let _step = Step::begin();
                 // Ignore errors: the requests have run, and the leader does not wait for long.
-                let _ = step::cover(Claim::Read, CREDITED_BYTES, LASTING_SHORTAGE);
+                let _ = step::cover(Claim::Credit, CREDITED_BYTES, LASTING_SHORTAGE);
                 replies.hold_step();
                 self.link.grant(self.id, std::mem::take(&mut replies.state.lock().consumed));
                 // The leader was silent only because it had no credit.

@@ -19,7 +19,7 @@ use crate::peers::wire::handshake::SUPPORTS_LEVEL_4;
 use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::grants::audit;
-use crate::runtime::grants::step::Step;
+use crate::runtime::grants::step::{self, Step};
 use crate::runtime::workers::{WorkerPool, WorkerTask};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
@@ -403,6 +403,7 @@ impl BatchTask {
         pipeline.begin(Some(self.arrived));
         let must_wait = || self.earlier.iter().any(|earlier| earlier.is_running());
         while must_wait() && !pipeline.time_left(header.timeout_ms).is_zero() {
+            step::pause();
             std::thread::sleep(Duration::from_millis(1));
         }
         let mut runnable = if must_wait() {

@@ -100,7 +100,8 @@ impl Port {
         let count = self.connections.count();
         // Clients on this machine may take more, so that an operator can still connect.
         let is_spared = address.is_loopback() && !memory::is_overdrawn();
-        let lacks_memory = memory::must_yield(count * CONNECTION_STACK) && !is_spared;
+        let lacks_memory =
+            memory::must_yield(count * memory::connection_bytes(self.host.node.tls.is_some())) && !is_spared;
         let affordable = if lacks_memory { count } else { usize::MAX };
         let rules = SlotPolicy {
             slots: limits.connections_max.get().min(descriptors).min(affordable),

@@ -8,9 +8,7 @@ use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::ClockSample;
 use crate::service::cluster::clock::PublishedTime;
-use crate::service::limits::{
-    ANY_NODE_RECORD_BYTES, BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX, entry_bytes_max,
-};
+use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
 use crate::service::replies::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
@@ -142,15 +140,8 @@ impl WriteSize {
         if operations > OPERATIONS_MAX {
             return Err(too_many_keys());
         }
-        if (changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX) || record_bytes > MAX_BODY {
-            return Err(too_many_bytes(WRITE_BYTES_MAX));
-        }
-        if record_bytes > ANY_NODE_RECORD_BYTES && record_bytes > entry_bytes_max() {
-            return Err(Stop::beyond_limit(
-                "a voter has too little free memory for this value; give the nodes more memory",
-            ));
-        }
-        Ok(())
+        let is_too_long = (changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX) || record_bytes > MAX_BODY;
+        if is_too_long { Err(too_many_bytes(WRITE_BYTES_MAX)) } else { Ok(()) }
     }
 
     /// Checks a write of the executor.

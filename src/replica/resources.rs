@@ -53,9 +53,8 @@ impl ClusterResources {
         self.recent_peers().filter_map(|peer| peer.memory_bytes).min()
     }
 
-    /// The least free memory among the other voters. A voter that reports none has none.
-    pub(crate) fn peers_free_memory(&self) -> Option<u64> {
-        self.recent_peers().map(|peer| peer.free_memory.unwrap_or(0)).min()
+    pub(crate) fn peers_free_memory(&self) -> Vec<Option<u64>> {
+        self.recent_peers().map(|peer| peer.free_memory).collect()
     }
 
     /// The size of the index that each of the other voters can hold.

@@ -68,8 +68,10 @@ pub(crate) enum Claim {
     Index,
     /// Connections, their state, and buffers that only make them faster. They leave half of the margin.
     Client,
-    /// A request while it arrives. This claim and the next three leave a quarter of the margin, the *reserve*.
+    /// A request while it arrives. This claim and the next four leave a quarter of the margin, the *reserve*.
     Input,
+    /// A forwarded batch, with the replies for which the leader has credit.
+    Credit,
     /// A run in an executor.
     Command,
     /// A step that decodes or copies requests.
@@ -90,7 +92,7 @@ impl Claim {
         match self {
             Claim::Index => margin,
             Claim::Client => margin / 2,
-            Claim::Input | Claim::Command | Claim::Request | Claim::Read => margin / 4,
+            Claim::Input | Claim::Credit | Claim::Command | Claim::Request | Claim::Read => margin / 4,
             Claim::Buffer => margin / 8,
         }
     }

@@ -210,7 +210,7 @@ impl Vitals {
     fn publish_resources(&self) {
         let Some(member) = self.status.member.get() else { return };
         let cluster = self.cluster_resources(&member.peers);
-        memory::records::set_peers_free(cluster.peers_free_memory().unwrap_or(u64::MAX));
+        memory::records::set_peers_free(&cluster.peers_free_memory());
         memory::set_peers_size(cluster.peers_memory_bytes().unwrap_or(u64::MAX));
         self.surroundings.update(|surroundings| {
             surroundings.majority_disk = cluster.majority_disk();

@@ -32,12 +32,19 @@ pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
 
 /// The margin has room for a record of this size: a value of 16 MiB, with its key.
-pub(crate) const ANY_NODE_RECORD_BYTES: usize = 17 << 20;
+const ANY_NODE_RECORD_BYTES: usize = 17 << 20;
 
 /// Returns [`ENTRY_BYTES_MAX`], or less if this node or a voter lacks the memory.
 pub(crate) fn entry_bytes_max() -> usize {
     let always = MemoryPlan::of(memory::smallest_size()).entry_bytes_max();
     always.max(memory::records::room()).min(ENTRY_BYTES_MAX as u64) as usize
+}
+
+/// Whether the voters can take a record of one value, as far as they report their memory.
+pub(crate) fn has_room_for_value(record_bytes: usize) -> bool {
+    record_bytes <= ANY_NODE_RECORD_BYTES
+        || record_bytes <= entry_bytes_max()
+        || record_bytes as u64 <= memory::records::reported_room()
 }
 
 /// A change to a large string rewrites whole pieces of this size.

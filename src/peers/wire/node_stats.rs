@@ -242,9 +242,6 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         if let Some(bytes) = extras.memory_bytes {
             put_item(head, MEMORY_BYTES, &bytes.to_le_bytes());
         }
-        if let Some(bytes) = extras.free_memory {
-            put_item(head, FREE_MEMORY, &bytes.to_le_bytes());
-        }
         if !extras.departing.is_empty() {
             put_item(head, DEPARTING, &encode_members(&extras.departing));
         }
@@ -259,6 +256,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(carried_ms) = extras.carried_ms {
             put_item(head, CARRIED_MS, &carried_ms.to_le_bytes());
+        }
+        if let Some(bytes) = extras.free_memory {
+            put_item(head, FREE_MEMORY, &bytes.to_le_bytes());
         }
     };
     frame::write(out, head, |_| Ok(()))

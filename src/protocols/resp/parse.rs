@@ -13,7 +13,6 @@ use std::ops::Range;
 
 const UNGRANTED_ARGUMENTS_MAX: usize = 4 << 10;
 const EMPTY_ARGUMENT: &str = "$0\r\n\r\n";
-const NO_MEMORY: &str = "the node has too little free memory for so many arguments; split the request, or add memory";
 
 /// Whether a connection that begins with this byte speaks the Redis protocol.
 pub(crate) fn begins_redis(first: u8) -> bool {
@@ -75,7 +74,8 @@ fn array<'a>(
     let mut spans = Spans::new();
     if !resumed && progress.left > UNGRANTED_ARGUMENTS_MAX {
         let count = progress.left.min(bytes.len() / EMPTY_ARGUMENT.len());
-        step::cover(Claim::Request, count * size_of::<Range<u32>>(), LASTING_SHORTAGE).map_err(|_| NO_MEMORY)?;
+        // Ignore errors: only a parsed request can be refused in its place. Its next step will fail.
+        let _ = step::cover(Claim::Request, count * size_of::<Range<u32>>(), LASTING_SHORTAGE);
         spans.reserve_exact(count);
     }
     // Many arguments may follow: let the buffer double.

@@ -90,6 +90,16 @@ pub(super) fn free_for_commands() -> usize {
     free.max(0) as usize
 }
 
+/// Returns freed memory to the system before work is refused, unless that was done a moment ago.
+pub(crate) fn trim_heap() {
+    const PAUSE_MS: i64 = 200;
+    static NEXT_MS: AtomicI64 = AtomicI64::new(0);
+    if NEXT_MS.try_update(Relaxed, Relaxed, |next| (next <= coarse_ms()).then_some(i64::MAX)).is_ok() {
+        release_free_memory();
+        NEXT_MS.store(coarse_ms() + PAUSE_MS, Relaxed);
+    }
+}
+
 /// The state of the ledger, for the metrics.
 #[derive(Debug)]
 pub(crate) struct Totals {
@@ -198,7 +208,7 @@ fn wait(account: &mut MutexGuard<'_, Account>, demand: Demand, timeout: Duration
             last_hope = Instant::now();
         } else if !has_trimmed {
             has_trimmed = true;
-            MutexGuard::unlocked(account, release_free_memory);
+            MutexGuard::unlocked(account, trim_heap);
             account.measure();
             continue;
         }

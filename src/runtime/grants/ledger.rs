@@ -24,12 +24,22 @@ pub(super) struct Ledger<W> {
     granted: i64,
     /// The part of `granted` that steps hold. They end soon, and without a client's help.
     granted_to_steps: i64,
+    /// The part that forwarded batches hold, for as long as the leader takes.
+    credited: i64,
     waiters: VecDeque<(W, Demand)>,
 }
 
 impl<W> Ledger<W> {
     pub(super) const fn new() -> Ledger<W> {
-        Ledger { margin: 0, unused: 0, spent: 0, granted: 0, granted_to_steps: 0, waiters: VecDeque::new() }
+        Ledger {
+            margin: 0,
+            unused: 0,
+            spent: 0,
+            granted: 0,
+            granted_to_steps: 0,
+            credited: 0,
+            waiters: VecDeque::new(),
+        }
     }
 
     /// Takes a measurement that includes all bytes spent so far.
@@ -57,25 +67,31 @@ impl<W> Ledger<W> {
         self.unused - self.spent - self.granted - claim.part_of(self.margin)
     }
 
-    fn fits(&self, Demand { claim, bytes }: Demand) -> bool {
-        if !claim.is_step() {
-            return bytes <= self.free(claim);
-        }
-        if self.granted_to_steps == 0 {
-            return self.fits_without_steps(Demand { claim, bytes });
-        }
-        // Steps take their worst case. Together they leave half of the free memory to work that cannot wait.
-        bytes + self.granted_to_steps <= self.free(claim)
-    }
-
-    fn fits_without_steps(&self, Demand { claim, bytes }: Demand) -> bool {
+    /// Returns the bytes that the demand lacks while steps hold `step_bytes`.
+    fn missing(&self, Demand { claim, bytes }: Demand, step_bytes: i64) -> i64 {
+        // Steps and batches take their worst case. Each kind leaves half of the free memory to other work.
+        let alike = match claim {
+            Claim::Read | Claim::Request => step_bytes,
+            Claim::Credit => self.credited,
+            _ => 0,
+        };
+        let may_use_reserve = alike == 0 && bytes <= SMALL_STEP_BYTES;
         let claim = match claim {
-            // A read leaves only its reply behind, and the output share bounds the replies.
-            Claim::Read if bytes <= SMALL_STEP_BYTES => return true,
-            Claim::Request if bytes <= SMALL_STEP_BYTES => Claim::Buffer,
+            // Only replies stay behind, and the output share bounds those.
+            Claim::Read | Claim::Credit if may_use_reserve => return 0,
+            Claim::Request if may_use_reserve => Claim::Buffer,
             claim => claim,
         };
-        bytes <= self.free(claim) + self.granted_to_steps
+        let free = self.free(claim) + self.granted_to_steps - step_bytes;
+        (bytes + alike - free).max(0)
+    }
+
+    fn fits(&self, demand: Demand) -> bool {
+        self.missing(demand, self.granted_to_steps) == 0
+    }
+
+    fn fits_without_steps(&self, demand: Demand) -> bool {
+        self.missing(demand, 0) == 0
     }
 
     /// Whether the demand would fit if all grants ended unspent.
@@ -128,6 +144,8 @@ impl<W> Ledger<W> {
         self.granted += bytes;
         if claim.is_step() {
             self.granted_to_steps += bytes;
+        } else if claim == Claim::Credit {
+            self.credited += bytes;
         }
     }
 }

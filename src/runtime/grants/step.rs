@@ -19,6 +19,8 @@ const EXTRA_BYTES: usize = 64 << 10;
 
 thread_local! {
     static DEPTH: Cell<u32> = const { Cell::new(0) };
+    /// Set once a wait has been in vain. The other requests of the pipeline do not wait again.
+    static HAS_GIVEN_UP: Cell<bool> = const { Cell::new(false) };
     /// The [`thread_bytes`] when the grant began.
     static START: Cell<isize> = const { Cell::new(0) };
     static ALLOWED: Cell<usize> = const { Cell::new(FREE_STEP_BYTES) };
@@ -34,6 +36,7 @@ impl Step {
     #[inline]
     pub(crate) fn begin() -> Step {
         if DEPTH.replace(DEPTH.get() + 1) == 0 {
+            HAS_GIVEN_UP.set(false);
             pause();
         }
         Step(PhantomData)
@@ -69,13 +72,26 @@ pub(crate) fn try_cover(claim: Claim, bytes: usize) -> Result<(), NoMemory> {
 fn renew(claim: Claim, bytes: usize, timeout: Duration) -> Result<(), NoMemory> {
     pause();
     let bytes = bytes.saturating_add(EXTRA_BYTES);
-    let grant = Grant::take(claim, bytes, timeout)?;
+    let Ok(grant) = Grant::take(claim, bytes, patience(timeout)) else {
+        return Err(if timeout.is_zero() { NoMemory } else { give_up() });
+    };
     if DEPTH.get() > 0 {
         GRANT.set(Some(grant));
         START.set(thread_bytes());
         ALLOWED.set(bytes);
     }
     Ok(())
+}
+
+/// Returns how much of `timeout` the thread may wait for memory.
+pub(crate) fn patience(timeout: Duration) -> Duration {
+    if HAS_GIVEN_UP.get() { Duration::ZERO } else { timeout }
+}
+
+/// Ends the [`patience`] until the next outermost [`Step`].
+pub(crate) fn give_up() -> NoMemory {
+    HAS_GIVEN_UP.set(true);
+    NoMemory
 }
 
 /// Ends the thread's grant.

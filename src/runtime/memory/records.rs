@@ -3,7 +3,7 @@
 //! A leader takes such a record only while every voter has room for its copies. From then on, keys and connections
 //! leave room to read the record, or it could never be merged or sent. That lasts until a start without the record.
 
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 
 /// A record is in memory while it arrives, while it is appended, and while it is read for another node.
 const COPIES: u64 = 3;
@@ -15,6 +15,7 @@ static PERIOD: AtomicI64 = AtomicI64::new(0);
 static MOST_FREE: AtomicU64 = AtomicU64::new(0);
 static MOST_FREE_BEFORE: AtomicU64 = AtomicU64::new(0);
 static PEERS_FREE: AtomicU64 = AtomicU64::new(u64::MAX);
+static HAVE_ALL_REPORTED: AtomicBool = AtomicBool::new(true);
 
 /// Notes the length of a record on this node's disk.
 #[inline]
@@ -46,12 +47,18 @@ pub(crate) fn lasting_free() -> u64 {
     MOST_FREE.load(Relaxed).max(MOST_FREE_BEFORE.load(Relaxed))
 }
 
-/// Sets the least [`lasting_free`] of the other voters.
-pub(crate) fn set_peers_free(bytes: u64) {
-    PEERS_FREE.store(bytes, Relaxed);
+/// Takes the [`lasting_free`] of each other voter. Releases up to 0.4.0 report none.
+pub(crate) fn set_peers_free(reports: &[Option<u64>]) {
+    PEERS_FREE.store(reports.iter().flatten().copied().min().unwrap_or(u64::MAX), Relaxed);
+    HAVE_ALL_REPORTED.store(!reports.contains(&None), Relaxed);
 }
 
-/// Returns the length of the largest record for which all voters have room.
-pub(crate) fn room() -> u64 {
+/// Returns the length of the largest record for which no voter is known to lack room.
+pub(crate) fn reported_room() -> u64 {
     lasting_free().min(PEERS_FREE.load(Relaxed)) / COPIES
+}
+
+/// Returns the length of the largest record for which all voters are known to have room.
+pub(crate) fn room() -> u64 {
+    if HAVE_ALL_REPORTED.load(Relaxed) { reported_room() } else { 0 }
 }

@@ -77,7 +77,8 @@ impl ClientMemory {
                 return Ok(());
             }
             step::pause();
-            left = timeout.checked_sub(began.get_or_insert_with(Instant::now).elapsed()).ok_or(NoMemory)?;
+            let waited = began.get_or_insert_with(Instant::now).elapsed();
+            left = step::patience(timeout).checked_sub(waited).ok_or_else(step::give_up)?;
             std::thread::sleep(OUTPUT_POLL);
         }
     }

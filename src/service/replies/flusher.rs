@@ -171,9 +171,11 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
     }
     // Watchers have no bytes in the output share.
     holders.retain(|(unsent, _)| *unsent > 0);
+    let largest = holders.iter().max_by_key(|(unsent, _)| *unsent).map(|(_, client)| *client);
     holders.sort_unstable_by_key(|(unsent, client)| (client.is_worker(), Reverse(*unsent)));
-    for (rank, (_, client)) in holders.into_iter().enumerate() {
-        if is_exhausted() && (rank == 0 || Arc::clone(client).has_stalled(round)) {
+    for (_, client) in holders {
+        let is_largest = largest.is_some_and(|largest| Arc::ptr_eq(largest, client));
+        if is_exhausted() && (is_largest || Arc::clone(client).has_stalled(round)) {
             Arc::clone(client).evict_for_memory();
         }
     }
@@ -182,7 +184,10 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
 /// The commands of stalled clients refill the share after each eviction, so others cannot wait a round for each.
 fn evict_largest_if_stalled(watched: &[Arc<dyn BlockedClient>], round: Duration) {
     let holders = watched.iter().map(|client| (Arc::clone(client).unsent(), client));
-    if let Some((1.., largest)) = holders.max_by_key(|(unsent, client)| (*unsent > 0 && !client.is_worker(), *unsent))
+    let goes_first = |client: &Arc<dyn BlockedClient>| !client.is_worker() && Arc::clone(client).has_stalled(round);
+    let spares_workers = holders.clone().any(|(unsent, client)| unsent > 0 && goes_first(client));
+    let candidates = holders.filter(|(_, client)| !(spares_workers && client.is_worker()));
+    if let Some((1.., largest)) = candidates.max_by_key(|(unsent, _)| *unsent)
         && Arc::clone(largest).has_stalled(round)
     {
         Arc::clone(largest).evict_for_memory();

@@ -545,11 +545,17 @@ impl Running {
                 Next::End if self.encoding == Encoding::Grpc => return Err(NO_MESSAGE),
                 // In the gateway, an empty body is an empty request.
                 Next::Complete(_) | Next::End => {
-                    self.awaited_since = None;
+                    let awaited_since = self.awaited_since.take().unwrap_or(now);
                     if is_streaming && !self.open.call.wants_request() {
                         return Ok((true, None));
                     }
-                    cover_decoding(length, self.open.method, limits)?;
+                    if !cover_decoding(length, self.open.method, limits) {
+                        if awaited_since + limits.request_timeout <= now {
+                            return Err(Status::TOO_MANY_REQUESTS);
+                        }
+                        self.awaited_since = Some(awaited_since);
+                        return Ok((true, Some(now + MEMORY_RETRY)));
+                    }
                     self.open.call.receive(requests.take(length, self.encoding, self.open.method, limits)?);
                     if !is_streaming {
                         // The message stays charged while the service works on it.

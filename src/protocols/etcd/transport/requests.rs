@@ -5,7 +5,6 @@ use super::routes::Encoding;
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::messages::{items_max, request_from_json_within};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step;
 use crate::runtime::memory::Claim;
 use crate::service::limits::Limits;
@@ -17,18 +16,20 @@ const COMPRESSED: Status =
     Status::constant(Code::Unimplemented, "compressed messages are not supported: switch compression off");
 const TRUNCATED: Status = Status::constant(Code::Internal, "the request ends in the middle of a message");
 
-/// Waits until the current step may decode a message of `length` bytes, and copy it for the leader.
-pub(super) fn cover_decoding(length: usize, method: Method, limits: &Limits) -> Result<(), Status> {
+/// Whether the current step may decode a message of `length` bytes, and copy it for the leader. Never waits, because
+/// the thread has other calls.
+pub(super) fn cover_decoding(length: usize, method: Method, limits: &Limits) -> bool {
     /// An item of a list takes two bytes of a message, and this much memory.
     const ITEM_BYTES: usize = 384;
     /// A shorter message is never held up: it may renew a lease.
     const UNGRANTED_BYTES_MAX: usize = 512;
     if length <= UNGRANTED_BYTES_MAX {
-        return Ok(());
+        return true;
     }
     let items = if method == Method::Txn { items_max(method, limits).min(length / 2) } else { 0 };
-    step::cover(Claim::Request, 2 * length + items * ITEM_BYTES, LASTING_SHORTAGE)
-        .map_err(|_| Status::TOO_MANY_REQUESTS)
+    let bytes = 2 * length + items * ITEM_BYTES;
+    // As input, the message passes the waiting steps. As a step, it may use the reserve.
+    [Claim::Input, Claim::Request].into_iter().any(|claim| step::try_cover(claim, bytes).is_ok())
 }
 
 /// What the unread part of the body begins with.

@@ -4,7 +4,8 @@ use rand::{RngExt, SeedableRng};
 
 const MIB: i64 = 1 << 20;
 const MARGIN: i64 = 64 * MIB;
-const CLAIMS: [Claim; 6] = [Claim::Client, Claim::Input, Claim::Command, Claim::Request, Claim::Read, Claim::Buffer];
+const CLAIMS: [Claim; 7] =
+    [Claim::Credit, Claim::Client, Claim::Input, Claim::Command, Claim::Request, Claim::Read, Claim::Buffer];
 
 /// A process whose threads use their whole grants, and keep a random part.
 struct Process {
@@ -26,9 +27,12 @@ impl Process {
     fn start(&mut self, demand: Demand) {
         let is_lone_small_step =
             demand.bytes <= SMALL_STEP_BYTES && !self.running.iter().any(|other| other.claim.is_step());
+        let is_lone_small_batch =
+            demand.bytes <= SMALL_STEP_BYTES && self.running.iter().all(|other| other.claim != Claim::Credit);
         self.running.push(demand);
         let used: i64 = self.running.iter().map(|demand| &demand.bytes).chain(&self.kept).sum();
         let leaves = match demand.claim {
+            Claim::Credit if is_lone_small_batch => return,
             Claim::Read if is_lone_small_step => return,
             Claim::Request if is_lone_small_step => MARGIN / 8,
             claim => claim.part_of(MARGIN),
