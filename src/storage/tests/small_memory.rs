@@ -103,6 +103,6 @@ fn deleted_keys_do_not_crowd_the_index_while_it_is_loaded() {
     for file in &files {
         loader.make_room(disk, &files).expect("intact");
         loader.add(&file.segment, file.hint(disk).expect("intact"));
-        assert!(store.index_bytes() < SMALL_NODE.memory_bytes * 3 / 4, "{} bytes", store.index_bytes());
+        assert!(store.index_bytes() < SMALL_NODE.plan().usable() * 3 / 4, "{} bytes", store.index_bytes());
     }
 }
