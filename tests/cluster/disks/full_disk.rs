@@ -7,7 +7,8 @@ use crate::harness::redis::{Reply, sha_of};
 use crate::harness::small_disk::SmallDisk;
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::protocol::{Command, Status};
-use std::os::unix::fs::MetadataExt;
+use std::io::Read;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::time::{Duration, Instant};
 
 /// Space for about twenty segments.
@@ -197,8 +198,20 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
     cluster.nodes.iter().for_each(assert_reserve);
 }
 
-#[test]
-fn a_follower_drops_its_obsolete_files_for_a_snapshot_that_the_next_commit_needs() {
+/// Only the leader runs. The next node has missed the retained log, and has no room for a snapshot beside its files.
+struct ObsoleteFollower {
+    disks: Vec<SmallDisk>,
+    cluster: Cluster,
+    ledger: Ledger,
+    leader: usize,
+    /// The end of the follower's log.
+    last: u64,
+}
+
+/// The number of keys that the follower has. Each byte of their values is this number.
+const FIRST_KEYS: u64 = DISK / (5 * VALUE as u64);
+
+fn with_obsolete_follower() -> ObsoleteFollower {
     let flags = [&STEADY[..], &["--retain-log-bytes", "1MiB"]].concat();
     let (mut cluster, disks) = start_on_disks(Cluster::new(3).with_flags(&flags), 2 * DISK);
     let mut ledger = Ledger::default();
@@ -210,7 +223,7 @@ fn a_follower_drops_its_obsolete_files_for_a_snapshot_that_the_next_commit_needs
             assert!(ledger.set(&mut client, number.to_string().as_bytes(), vec![count as u8; 5 * VALUE]));
         }
     };
-    write_keys(DISK / (5 * VALUE as u64));
+    write_keys(FIRST_KEYS);
     cluster.wait_caught_up(leader);
     let last = cluster.wait_leader().1.number("last_index");
     cluster.nodes[away].kill();
@@ -221,6 +234,35 @@ fn a_follower_drops_its_obsolete_files_for_a_snapshot_that_the_next_commit_needs
     if let SmallDisk::Simulated(_) = disks[away] {
         disks[away].take(DISK + 4 * MIB);
     }
+    ObsoleteFollower { disks, cluster, ledger, leader, last }
+}
+
+#[test]
+fn a_leader_with_a_corrupt_file_does_not_make_a_follower_drop_its_files() {
+    let ObsoleteFollower { ref mut cluster, leader, .. } = with_obsolete_follower();
+    let away = (leader + 1) % 3;
+    // A merge may replace any one file with a good copy.
+    for entry in std::fs::read_dir(&cluster.nodes[leader].data).expect("the directory is readable").flatten() {
+        let Ok(mut file) = std::fs::File::options().read(true).write(true).open(entry.path()) else { continue };
+        let mut content = Vec::new();
+        file.read_to_end(&mut content).expect("the file is ours");
+        if let Some(chunk) = content.chunks(VALUE).position(|chunk| chunk == [FIRST_KEYS as u8; VALUE]) {
+            file.write_all_at(b"rot", (chunk * VALUE) as u64).expect("the file is ours");
+        }
+    }
+    cluster.nodes[away].start();
+    let has_dropped = || cluster.nodes[away].all_output().contains("obsolete files: dropping them");
+    wait_for("the end of the transfer", TIMEOUT, || {
+        (has_dropped() || cluster.nodes[leader].output().contains("it cannot be read here")).then_some(())
+    });
+    assert!(!has_dropped(), "the follower has dropped its good copies");
+    cluster.nodes[leader].wait_logged("must drop its obsolete files");
+}
+
+#[test]
+fn a_follower_drops_its_obsolete_files_for_a_snapshot_that_the_next_commit_needs() {
+    let ObsoleteFollower { mut cluster, disks, mut ledger, leader, last } = with_obsolete_follower();
+    let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.nodes[away].start();
     cluster.nodes[away].wait_logged("obsolete files: dropping them");
     disks[away].free_if_simulated();
