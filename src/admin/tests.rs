@@ -63,6 +63,27 @@ fn unauthenticated_clients_get_only_health_checks() {
     assert_eq!(get("/status", "Authorization: Basic cm9vdDpzZWNyZXQ=\r\n"), "200");
 }
 
+#[test]
+fn a_node_that_awaits_its_users_serves_only_root_and_health_checks() {
+    for root in [None, Some(Hash::of(b"secret"))] {
+        let mut users = Users::new(root, false);
+        users.attach(Arc::default());
+        users.has_lost_files = true.into();
+        users.is_login_required_elsewhere = true.into();
+        let (address, _) = started_with(&Arc::new(users));
+        let get = |path: &str, login: &str| {
+            exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{login}\r\n"))
+        };
+        for path in ROUTES.iter().filter(|path| !path.is_public) {
+            let answer = get(path.name, "");
+            assert!(answer.starts_with("HTTP/1.1 503") && answer.contains(AWAITS_RECORDS), "{}: {answer}", path.name);
+        }
+        assert_eq!(&get("/livez", "")[9..12], "200");
+        let as_root = get("/status", "Authorization: Basic cm9vdDpzZWNyZXQ=\r\n");
+        assert_eq!(&as_root[9..12], if root.is_some() { "200" } else { "503" });
+    }
+}
+
 const LIVE: &str = "GET /livez HTTP/1.1\r\n\r\n";
 const WAIT: &str = "GET /readyz?wait=300s HTTP/1.1\r\n\r\n";
 

@@ -17,6 +17,7 @@
 //! | `functions` | levels, limits, FUNCTION KILL, the memory of a library |
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `pieces` | large strings that are changed in part |
+//! | `refilling` | a node that has dropped its files, and does not know the users |
 //! | `replies` | replies that are larger than the memory of their command |
 //! | `scans` | scans end while names rise |
 //! | `short_space` | which commands of job queues count as those of producers |
@@ -35,6 +36,7 @@ mod long_runs;
 mod node;
 mod pieces;
 mod recorded;
+mod refilling;
 mod replay;
 mod replies;
 mod scans;

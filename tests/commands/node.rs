@@ -12,6 +12,7 @@ use crate::service::cluster::clock::machine_clock;
 use crate::service::limits::Limits;
 use crate::service::replies::reply_queue::fixture::NoCluster;
 use crate::service::session::SharedState;
+use crate::service::users::Users;
 use crate::storage::files::feature::Feature;
 use crate::storage::fixture;
 use crate::storage::index::store::Store;
@@ -95,6 +96,10 @@ impl MemoryNode {
 
     pub(super) fn shared(&self) -> &SharedState {
         &self.frontend.node().shared
+    }
+
+    pub(super) fn users(&self) -> &Users {
+        &self.frontend.node().users
     }
 
     pub(super) fn redis(&self) -> Redis {

@@ -239,6 +239,8 @@ impl Resp {
         Ok(subscribe::check_allowed(&self.state, name)?)
     }
 
+    /// A failure aborts an open transaction, which would otherwise run without this command if the user is enabled
+    /// again before EXEC.
     fn check_login(&self, context: &Context<'_>) -> Result<(), Stop> {
         // A follower may not have applied the user's record yet.
         let lacks = if context.is_remote {
@@ -246,8 +248,6 @@ impl Resp {
         } else {
             !context.caller.permissions().include(Need::User) || context.users.is_wrongly_open()
         };
-        // It aborts an open transaction, which would otherwise run without this command if the user is enabled again
-        // before EXEC.
         if lacks && context.users.awaits_records() {
             return Err(Stop::Abort(Fault::overload(AWAITS_RECORDS)));
         }
