@@ -232,6 +232,13 @@ pub(super) fn link(node: &Observed<'_>) -> Diagnosis {
     Some((Warning, describe_missing_links(peers, &peers.id_of(peers.own()), &node.position)?))
 }
 
+pub(super) fn cloned_peer(node: &Observed<'_>) -> Diagnosis {
+    let peers = node.member?.peers;
+    let id = peers.id_of(peers.cloned_peer()?);
+    let remedy = "Stop the clone, which could take that member's place when the member restarts.";
+    Some((Warning, format!("It refuses a clone of {id}. {remedy}")))
+}
+
 pub(super) fn behind(node: &Observed<'_>) -> Diagnosis {
     let peers = node.member.map(|member| member.peers);
     if let Some(cause) = snapshot_shortage(node) {

@@ -42,7 +42,7 @@ const LINK: &str = "link";
 const BEHIND: &str = "behind";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
-const CHECKS: [(&str, ProblemCheck); 24] = [
+const CHECKS: [(&str, ProblemCheck); 25] = [
     (CORRUPTION, checks::corruption),
     (STARTUP, checks::startup),
     (DISK, checks::disk),
@@ -57,6 +57,7 @@ const CHECKS: [(&str, ProblemCheck); 24] = [
     (FORWARDING, checks::forwarding),
     (LINK, checks::link),
     (BEHIND, checks::behind),
+    ("clone", checks::cloned_peer),
     ("leases", checks::leases),
     ("connections", checks::connections),
     ("memory", checks::memory),

@@ -13,3 +13,12 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     }
     return result;
 }
+
+time_t time(time_t *copy) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (copy != NULL) {
+        *copy = now.tv_sec;
+    }
+    return now.tv_sec;
+}

@@ -278,6 +278,8 @@ fn a_clone_is_refused_and_its_original_still_counts() {
     clone.flags.push(format!("--advertise-peer=127.0.0.1:{}", cluster.spare_port(0)));
     clone.start();
     clone.wait_logged("runs twice");
+    cluster.nodes[other]
+        .wait_status("reports the clone", |status| status.0["problems"].to_string().contains("a clone of"));
     cluster.nodes[other].kill();
     cluster.client(TIMEOUT).set(b"key", b"value").expect("the original still counts");
 }

@@ -3,6 +3,7 @@
 import contextlib
 import re
 import shutil
+import signal
 import socket
 import ssl
 import threading
@@ -12,7 +13,7 @@ from base64 import b64encode
 from collections.abc import Callable
 from pathlib import Path
 
-from processes import HOST, Scratch, output
+from processes import HOST, Process, Scratch, output
 from replay import ROOT, RULES, Scrape
 from resp import Client, Request, call
 from stores import ApexKV
@@ -36,6 +37,9 @@ class AilingCluster(ApexKV):
     def wait_healthy(self) -> None:
         path = f"/readyz?failure-tolerance={(len(self.nodes) - 1) // 2}"
         self.scratch.wait_for("healthy nodes", lambda: all(self.fetch(node, path) for node in range(len(self.nodes))))
+
+    def wait_logged(self, node: int, text: str) -> None:
+        self.scratch.wait_for(f"`{text}` in the log", lambda: text in self.nodes[node].log.read_text())
 
     def run_client(self, *words: object) -> str:
         login = ["--tls-dir", self.certs, "--user", "root", "--secret-file", self.certs / "root.secret"] if self.certs else []
@@ -98,6 +102,26 @@ class AilingCluster(ApexKV):
         copy = self.scratch.new_folder("copy")
         shutil.copytree(self.folders[node], copy, dirs_exist_ok=True)
         return copy
+
+    def copy_running(self, node: int) -> Path:
+        """Like a snapshot of the node's volume."""
+        copy = self.scratch.new_folder("copy")
+        self.nodes[node].child.send_signal(signal.SIGSTOP)
+        shutil.copytree(self.folders[node], copy, dirs_exist_ok=True)
+        self.nodes[node].child.send_signal(signal.SIGCONT)
+        return copy
+
+    def restore_directory(self, node: int, copy: Path) -> None:
+        """Leaves the node stopped."""
+        self.nodes[node].kill()
+        shutil.rmtree(self.folders[node])
+        copy.rename(self.folders[node])
+
+    def start_clone(self, node: int, copy: Path) -> Process:
+        """Starts a node's copy at an address of its own."""
+        peer, client, admin = (f"{HOST}:{self.scratch.port()}" for _ in range(3))
+        flags = ["--listen-peer", peer, "--advertise-peer", peer, "--listen-client", client, "--listen-admin", admin, *FLAGS]
+        return self.scratch.start([self.server, "--id", self.peers[node], *self.peer_flags(node), "--data-dir", copy, *flags])
 
     def leave_free(self, node: int, mib: int) -> None:
         """Moves a node to a disk of 64 MiB that another program has almost filled. Leaves the node stopped."""

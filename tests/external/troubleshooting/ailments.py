@@ -21,7 +21,7 @@ DAY = 86_400
 @dataclass(frozen=True)
 class Ailment:
     produce: Producer
-    # The problem that some node must report, and a pattern for the output of `status`.
+    # The problem that some node must report, if any, and a pattern for the output of `status`.
     cause: str
     words: str
     # The alert that must fire after `seconds`, without its prefix.
@@ -185,6 +185,40 @@ def exit_for_different_data(cluster: AilingCluster) -> None:
     different_data(cluster)
 
 
+@ailment("divergence", "none may fail.*log contradicts the leader's", "Diverged", nodes=3)
+def restored_volumes(cluster: AilingCluster) -> None:
+    """The node with the newest snapshot of its volume starts last."""
+    last = cluster.leader()
+    others = {0, 1, 2} - {last}
+    copies = {node: cluster.copy_running(node) for node in others}
+    for key in range(10):
+        cluster.write(["SET", key, "value"])
+    for process in cluster.nodes:
+        process.kill()
+    for node, copy in copies.items():
+        cluster.restore_directory(node, copy)
+        cluster.restart(node)
+    cluster.write(["SET", "key", "value"])
+    cluster.restart(last)
+
+
+@ailment("link", "unreachable.*none may fail", "NodeDown", nodes=3)
+def exit_for_failed_restart(cluster: AilingCluster) -> None:
+    """A node must restart itself for a snapshot, but its program is no longer executable."""
+    node = cluster.follower()
+    process = cluster.nodes[node]
+    process.kill()
+    write_mib(cluster, 8)
+    cluster.scratch.wait_for("a short log", lambda: all(status["live_bytes"] > 4 * MIB for status in cluster.statuses()))
+    program = cluster.scratch.folder / "apexkv"
+    shutil.copy(cluster.server, program)
+    process.command[0] = str(program)
+    process.start()
+    program.chmod(0o600)
+    cluster.expect_exit(node)
+    cluster.scratch.wait_for("exit code 75", lambda: process.child.poll() == 75)
+
+
 # ---- members and links ----
 
 
@@ -240,11 +274,42 @@ def stale_directory(cluster: AilingCluster) -> None:
     copy = cluster.copy_directory(node)
     cluster.restart(node)
     cluster.wait_healthy()
-    cluster.nodes[node].kill()
-    shutil.rmtree(cluster.folders[node])
-    copy.rename(cluster.folders[node])
+    cluster.restore_directory(node, copy)
     cluster.restart(node)
     cluster.expect_exit(node)
+
+
+@ailment("clone", "refuses a clone of", "NeedsAttention", nodes=3)
+def cloned_machine(cluster: AilingCluster) -> None:
+    node = cluster.follower()
+    cluster.start_clone(node, cluster.copy_running(node))
+
+
+@ailment("link", "none may fail.*no link with", "MemberDisconnected", nodes=3)
+def impersonated_peer(cluster: AilingCluster) -> None:
+    """A clone takes the place of a stopped node, which then returns."""
+    node = cluster.follower()
+    clone = cluster.start_clone(node, cluster.copy_directory(node))
+    cluster.scratch.wait_for("the clone's admission", lambda: cluster.fetch((node + 1) % 3, "/readyz?failure-tolerance=1"))
+    clone.kill()
+    cluster.restart(node)
+    cluster.expect_exit(node)
+    cluster.wait_logged((node + 1) % 3, "copy of")
+
+
+@ailment("link", "none may fail.*no link", "MemberDisconnected", nodes=3)
+def too_high_term(cluster: AilingCluster) -> None:
+    """Raises the term in each slot of a node's hard state; see src/storage/files/slots.rs."""
+    node = cluster.follower()
+    cluster.nodes[node].kill()
+    path = cluster.folders[node] / "hardstate"
+    slots = bytearray(path.read_bytes())
+    for at in range(0, len(slots), len(slots) // 4):
+        struct.pack_into("<Q", slots, at + 48, 1 << 40)
+        struct.pack_into("<I", slots, at + 36, zlib.crc32(slots[at : at + 36] + slots[at + 40 : at + 512]))
+    path.write_bytes(slots)
+    cluster.restart(node)
+    cluster.wait_logged((node + 1) % 3, "cannot be beyond")
 
 
 @ailment("banned_request", "a request that has crashed", "NeedsAttention", nodes=3)
@@ -278,18 +343,21 @@ def long_outage(cluster: AilingCluster) -> None:
     cluster.restart(0, LD_PRELOAD=cluster.library(WALL_CLOCK), WALL_CLOCK_SECONDS=str(8 * DAY))
 
 
-def use_tls(cluster: AilingCluster, ca_days: int, node_days: int) -> None:
+def use_tls(cluster: AilingCluster, ca_days: int, node_days: int, age_seconds: int = 0) -> None:
+    """The certificate of node 0 lasts `node_days`, of which `age_seconds` have passed."""
     certs = cluster.scratch.new_folder("certs")
     folder = certs / cluster.peers[0].replace(":", "-")
     new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
     files: list[object] = ["-keyout", certs / "ca.key", "-out", certs / "ca.pem"]
     output([*new, "-days", ca_days, "-subj", "/CN=company", *files, "-addext", "keyUsage=keyCertSign"])
-    output([cluster.server, "certs", "--dir", certs, "nodes", cluster.peers[0]])
+    output([cluster.server, "certs", "--dir", certs, "nodes", *cluster.peers])
     files = ["-CA", certs / "ca.pem", "-CAkey", certs / "ca.key", "-keyout", folder / "node.key", "-out", folder / "node.pem"]
     extensions = ["-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName=IP:{HOST}"]
-    output([*new, "-days", node_days, "-subj", "/CN=node", *files, *extensions])
+    earlier = ["env", f"LD_PRELOAD={cluster.library(WALL_CLOCK)}", f"WALL_CLOCK_SECONDS={-age_seconds}"]
+    output([*earlier, *new, "-days", node_days, "-subj", "/CN=node", *files, *extensions])
     cluster.certs = certs
-    cluster.restart(0, "--tls-dir", folder)
+    for node, peer in enumerate(cluster.peers):
+        cluster.restart(node, "--tls-dir", certs / peer.replace(":", "-"))
 
 
 @ailment("certificate", "Its certificate expires", "CertificateEnds")
@@ -300,6 +368,12 @@ def expiring_certificate(cluster: AilingCluster) -> None:
 @ailment("certificate", "its CA expires", "CertificateEnds")
 def expiring_ca(cluster: AilingCluster) -> None:
     use_tls(cluster, ca_days=2, node_days=365)
+
+
+@ailment("", "certificate is refused: it has expired", "NodeDown", nodes=3)
+def expired_certificate(cluster: AilingCluster) -> None:
+    """The node keeps its links, but neither clients nor Prometheus can ask it for its problems."""
+    use_tls(cluster, ca_days=365, node_days=1, age_seconds=DAY - 15)
 
 
 # ---- the continuous backup ----

@@ -27,7 +27,7 @@ def observe(cluster: AilingCluster, ailment: Ailment) -> tuple[str, list[Scrape]
         status = cluster.run_client("--timeout", "2s", "status")
         scrapes.append(cluster.scrape())
         is_reported = any(value for series, value in scrapes[-1].values.items() if f'cause="{ailment.cause}"' in series)
-        if not is_reported or not re.search(ailment.words, status, re.DOTALL):
+        if (ailment.cause and not is_reported) or not re.search(ailment.words, status, re.DOTALL):
             scrapes.clear()
             raise Failure(f"status says\n{status}")
         return status if len(scrapes) == LOOKS else None
