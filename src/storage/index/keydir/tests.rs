@@ -105,3 +105,35 @@ fn an_emptied_keydir_frees_its_slots_and_tables_and_fills_again() {
         assert_eq!(keydir.get(version.to_string().as_bytes()).map(|value| value.version), Some(version));
     }
 }
+
+#[test]
+fn after_any_deletes_names_take_at_most_a_block_for_each_length_above_their_bytes() {
+    const NAME_BLOCK_BYTES_MAX: usize = 8 << 10;
+    let seed = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().expect("a number"));
+    println!("APEXKV_SEED={seed}");
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let lengths = [random.random_range(5..32), random.random_range(32..512), 512];
+    let mut keydir = Keydir::default();
+    let mut bytes_max = keydir.slots.keys.bytes() + lengths.len() * NAME_BLOCK_BYTES_MAX;
+    let mut live = Vec::<(Vec<u8>, u64)>::new();
+    for round in 0..6 {
+        for version in round * 2_000..(round + 1) * 2_000 {
+            let length = lengths[random.random_range(0..lengths.len())];
+            let key = format!("{version:0length$}").into_bytes();
+            keydir.put(&key, value(version));
+            bytes_max += key.len();
+            live.push((key, version));
+        }
+        for _ in 0..random.random_range(0..=live.len()) {
+            let at = [random.random_range(0..live.len()), 0, live.len() - 1][round as usize % 3];
+            let (key, _) = live.remove(at);
+            assert!(keydir.remove(&key).is_some());
+            bytes_max -= key.len();
+            assert!(keydir.slots.keys.bytes() <= bytes_max, "{} bytes", keydir.slots.keys.bytes());
+        }
+        for (key, version) in &live {
+            assert_eq!(keydir.get(key).map(|value| value.version), Some(*version));
+        }
+        assert!(keydir.page(b"", b"").map(|(key, _)| key).is_sorted());
+    }
+}

@@ -13,7 +13,9 @@ fn keys_read_back_unchanged_after_random_adds_and_removes() {
         if random.random_bool(0.4) && !model.is_empty() {
             let (name, key) = model.swap_remove(random.random_range(0..model.len()));
             assert_eq!(keys.get(name), key, "seed {seed}");
-            keys.remove(name);
+            if let Some(moved) = keys.remove(name) {
+                model.iter_mut().rfind(|(other, _)| *other == moved).expect("a live key has moved").0 = name;
+            }
         } else {
             let length = [16, 16, 1, 511, 512, 513, 3000][random.random_range(0..7)];
             let key: Vec<u8> = (0..length).map(|_| random.random()).collect();
@@ -31,17 +33,4 @@ fn many_keys_of_one_length_take_little_more_than_their_bytes() {
     let names: Vec<KeyRef> = (0..100_000u128).map(|key| keys.add(&key.to_le_bytes())).collect();
     assert!(keys.bytes() < 1_700_000, "{}", keys.bytes());
     assert!((0..100_000u128).zip(names).all(|(key, name)| keys.get(name) == key.to_le_bytes()));
-}
-#[test]
-fn memory_of_removed_keys_is_free_for_keys_of_other_lengths() {
-    let mut keys = KeyBytes::default();
-    let names: Vec<KeyRef> = (0..10_000u128).map(|key| keys.add(&key.to_le_bytes())).collect();
-    let full = keys.bytes();
-    for name in &names[1..] {
-        keys.remove(*name);
-    }
-    assert_eq!(keys.packed[16].blocks.iter().filter(|block| !block.bytes.is_empty()).count(), 1);
-    assert_eq!(full - keys.bytes(), 39 * 4096, "one block is still in use");
-    let names: Vec<KeyRef> = (0..10_000u128).map(|key| keys.add(&key.to_le_bytes())).collect();
-    assert!((0..10_000u128).zip(names).all(|(key, name)| keys.get(name) == key.to_le_bytes()));
 }
