@@ -3,15 +3,15 @@
 //! Locks have TTLs too. But a lock is always taken under a condition, and a cache entry rarely is. So only a write
 //! without a condition marks its TTL as evictable, and the marked key with the nearest deadline goes first.
 
+use crate::replica::index_limit::EVICTION_PERCENT;
 use crate::replica::removers::GroupLimits;
 use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::record::{Op, Operation, encode_ops};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::prefixes::covers;
 
-/// Eviction keeps the index below this percentage of its limit, and the live bytes below this percentage of the disks'
-/// room. The rest of a disk is for the log, and for garbage that awaits its merge.
-const INDEX_PERCENT: u64 = 90;
+/// Eviction keeps the live bytes below this percentage of the disks' room. The rest of a disk is for the log, and for
+/// garbage that awaits its merge.
 const DISK_PERCENT: u64 = 50;
 /// About what a key with a TTL takes in the index, and in a file, besides its bytes.
 const INDEX_BYTES_PER_KEY: u64 = 100;
@@ -58,14 +58,14 @@ pub(super) struct DataSize {
 
 impl DataSize {
     /// Returns how much to evict. That is a percent more than the excess, so that evictions come in groups.
-    pub(super) fn excess_in(self, room: DataSize) -> Option<DataSize> {
+    pub(super) fn excess_in(self, room: DataSize) -> DataSize {
         let excess = |used: u64, room: u64, percent: u64| match used.saturating_sub(room / 100 * percent) {
             0 => 0,
             bytes => bytes + room / 100,
         };
-        let index = excess(self.index, room.index, INDEX_PERCENT);
+        let index = excess(self.index, room.index, EVICTION_PERCENT);
         let disk = excess(self.disk, room.disk, DISK_PERCENT);
-        (index > 0 || disk > 0).then_some(DataSize { index, disk })
+        DataSize { index, disk }
     }
 }
 
@@ -147,26 +147,4 @@ pub(crate) struct Evictor {
     pub(super) evicted_at: Option<u64>,
     /// Until this time, the node reports that eviction has emptied the cache.
     pub(super) crowded_until: u64,
-    pub(super) index_room: IndexRoom,
 }
-
-/// How large the index may become. A measured limit falls with each eviction, because the system gets no memory back
-/// from scattered keys. New keys reuse that memory, so the index has room for its earlier size until it is really full.
-#[derive(Debug, Default)]
-pub(super) struct IndexRoom {
-    /// The largest size of the index since the index was last full.
-    peak: u64,
-}
-
-impl IndexRoom {
-    pub(super) fn observe(&mut self, index_bytes: u64, limit: u64) {
-        self.peak = if index_bytes >= limit { limit } else { self.peak.max(index_bytes) };
-    }
-
-    pub(super) fn bytes(&self, index_bytes: u64, limit: u64) -> u64 {
-        if index_bytes >= limit { limit } else { limit.max(self.peak) }
-    }
-}
-
-#[cfg(test)]
-mod tests;

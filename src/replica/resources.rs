@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// A voter's memory counts through its restart. A voter that stays away no longer limits the others.
 const MEMORY_STALE_AFTER: Duration = Duration::from_secs(60);
+/// A restart frees the memory of a voter's clients, so a silent voter soon ceases to stop producers.
+const STOP_STALE_AFTER: Duration = Duration::from_secs(5);
 /// The room on the disks is the largest of so many samples. Unfinished and discarded files lower a sample.
 const ROOM_SAMPLES: usize = 30;
 
@@ -22,6 +24,7 @@ pub(crate) struct VoterResources {
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) free_memory: Option<u64>,
     pub(crate) index_capacity: Option<u64>,
+    pub(crate) index_stop: Option<u64>,
 }
 
 impl VoterResources {
@@ -60,6 +63,11 @@ impl ClusterResources {
     /// The size of the index that each of the other voters can hold.
     pub(crate) fn peers_index_capacity(&self) -> Option<u64> {
         self.recent_peers().filter_map(|peer| peer.index_capacity).min()
+    }
+
+    /// The least size of the index at which another voter would have only the reserve of its memory left.
+    pub(crate) fn peers_index_stop(&self) -> Option<u64> {
+        self.peers.iter().filter(|peer| peer.age < STOP_STALE_AFTER).filter_map(|peer| peer.index_stop).min()
     }
 
     fn voters(&self) -> impl Iterator<Item = &VoterResources> {

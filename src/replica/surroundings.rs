@@ -18,6 +18,10 @@ pub(crate) struct Surroundings {
     pub(crate) own_index_capacity: Option<u64>,
     /// The size of the index that each of the other voters can hold.
     pub(crate) peers_index_capacity: Option<u64>,
+    /// The size of the index at which this node would have only the reserve of its memory left.
+    pub(crate) own_index_stop: Option<u64>,
+    /// The least size of the index at which another voter would have only its reserve left.
+    pub(crate) peers_index_stop: Option<u64>,
     /// `None` while eviction is off.
     pub(crate) eviction_rules: Option<Arc<EvictionRules>>,
     /// The revision below which etcd's clients have compacted the history.
@@ -27,6 +31,11 @@ pub(crate) struct Surroundings {
 }
 
 impl Surroundings {
+    /// The size of the index at which the first voter has only the reserve of its memory left.
+    pub(super) fn index_stop(&self) -> u64 {
+        self.own_index_stop.unwrap_or(u64::MAX).min(self.peers_index_stop.unwrap_or(u64::MAX))
+    }
+
     /// The size of the index that every voter can hold.
     pub(super) fn index_capacity(&self) -> u64 {
         self.own_index_capacity.unwrap_or(u64::MAX).min(self.peers_index_capacity.unwrap_or(u64::MAX))

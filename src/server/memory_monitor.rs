@@ -1,6 +1,5 @@
-//! The thread that turns measurements of the memory into the capacity of the index, and returns freed memory to the
-//! system. The leader treats that capacity like `--max-index-bytes`: it refuses producers first, and keeps a headroom
-//! for workers.
+//! The thread that turns measurements of the memory into the capacity and the stop of the index, and returns freed
+//! memory to the system. `replica/index_limit.rs` says what the leader does at these bounds.
 
 use crate::error::Result;
 use crate::runtime::allocator::{free_heap_bytes, release_free_memory};
@@ -25,28 +24,40 @@ const TRIM_PAUSE_FACTOR: u32 = 200;
 const TRIM_HURRY: u32 = 20;
 
 /// Enforces the memory limit from now on. The thread ends when the store is dropped.
-pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, mut resizer: Resizer) -> Result<()> {
+pub(super) fn start(
+    store: &Arc<Store>,
+    shared: &Arc<SharedState>,
+    mut resizer: Resizer,
+    has_explicit_ceiling: bool,
+) -> Result<()> {
     release_free_memory();
     memory::enforce();
     let store = Arc::downgrade(store);
     let shared = Arc::clone(shared);
     spawn_with_stack(CONNECTION_STACK, "memory", move || {
-        let size = memory::size().min(i64::MAX as u64) as i64;
-        let margin = memory::margin() as i64;
-        let mut estimator = CapacityEstimator::new(margin);
+        let mut estimator = CapacityEstimator { has_explicit_ceiling, ..CapacityEstimator::default() };
         let mut trimmer = Trimmer { last: Instant::now(), pause: TRIM_PAUSE, reusable: 0, index: 0 };
         while let Some(store) = store.upgrade() {
             resizer.poll(&store, &shared);
             let history_limit = store.history().limit();
+            let size = memory::size().min(i64::MAX as u64) as i64;
+            let margin = memory::margin() as i64;
             let index = store.index_bytes() as i64;
             let history = store.history().bytes() as i64;
             // Deletes add to the history, and are never refused.
             let history_to_come = (history_limit.min(memory::plan().history_reserve_max()) as i64 - history).max(0);
             let free = memory::balance(Claim::Index);
-            // The gaps in the heap may be too small for the index, so they must not stand in for the whole margin.
-            let reusable = trimmer.reusable_bytes(index).min(margin / 2);
-            let capacity = estimator.sample(index, free + reusable - history_to_come);
-            shared.surroundings.update(|surroundings| surroundings.own_index_capacity = Some(capacity));
+            let bounds = estimator.sample(Sample {
+                index,
+                free,
+                reusable: trimmer.reusable_bytes(index),
+                history_to_come,
+                usual_margin: memory::plan().margin() as i64,
+            });
+            shared.surroundings.update(|surroundings| {
+                surroundings.own_index_capacity = Some(bounds.capacity);
+                surroundings.own_index_stop = Some(bounds.stop);
+            });
             let in_use = size - margin - free;
             if in_use - index - history > UNTRIMMED_BYTES_MAX {
                 trimmer.trim_if_due(free < margin, index);
@@ -86,74 +97,71 @@ impl Trimmer {
     }
 }
 
+/// One measurement, in bytes.
+#[derive(Clone, Copy)]
+struct Sample {
+    index: i64,
+    /// The free memory besides the margin; negative within the margin.
+    free: i64,
+    /// The gaps in the heap, if they count as used.
+    reusable: i64,
+    history_to_come: i64,
+    /// The margin without any further room for the largest record. New keys never get a part of that room.
+    usual_margin: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct IndexBounds {
+    capacity: u64,
+    /// The size at which only the reserve is left. It must not lower the capacity, or a leader of 0.4.0 would empty the
+    /// cache.
+    stop: u64,
+}
+
+/// The largest of the recent values.
+#[derive(Default)]
+struct RecentMax(VecDeque<i64>);
+
+impl RecentMax {
+    fn sample(&mut self, value: i64) -> i64 {
+        self.0.truncate(LASTING_SAMPLES - 1);
+        self.0.push_front(value);
+        self.0.iter().copied().fold(value, i64::max)
+    }
+}
+
 /// Estimates how large the index may become.
+#[derive(Default)]
 struct CapacityEstimator {
-    margin: i64,
-    /// The size of the index plus the free memory, for each recent sample.
-    recent: VecDeque<i64>,
+    /// The operator has set `--max-index-bytes`, so new keys may take half of the margin.
+    has_explicit_ceiling: bool,
+    capacity: RecentMax,
+    stop: RecentMax,
     /// The size of the index when the present shortage began. New keys reuse the memory of deleted keys even if the
     /// system does not get it back, so this stays the capacity until memory is free again.
     size_at_shortage: Option<i64>,
-    /// The size of the index when new keys were last found not to fit into the gaps of deleted keys.
-    size_at_misfit: Option<i64>,
-    /// The sample with the smallest index since the shortage began, or since the last misfit.
-    smallest: Sample,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Sample {
-    index: i64,
-    free: i64,
 }
 
 impl CapacityEstimator {
-    fn new(margin: i64) -> CapacityEstimator {
-        CapacityEstimator {
-            margin,
-            recent: VecDeque::new(),
-            size_at_shortage: None,
-            size_at_misfit: None,
-            smallest: Sample::default(),
-        }
-    }
-
-    /// Takes the size of the index and the memory that is free for it. Returns the capacity.
-    fn sample(&mut self, index: i64, free: i64) -> u64 {
-        if self.recent.len() == LASTING_SAMPLES {
-            self.recent.pop_front();
-        }
-        self.recent.push_back(index + free);
-        let estimate = self.recent.iter().copied().max().unwrap_or(index);
-        if self.size_at_shortage.is_none() || index <= self.smallest.index {
-            self.smallest = Sample { index, free };
-        }
-        if free > self.margin / 8 {
+    fn sample(&mut self, sample: Sample) -> IndexBounds {
+        let Sample { index, free, reusable, history_to_come, usual_margin: margin } = sample;
+        // The gaps in the heap may be too small for the index, so they stand in for at most half of the margin or reserve.
+        let from_margin = if self.has_explicit_ceiling { margin / 2 } else { reusable.min(margin / 2) };
+        let reserve = margin / 4 - reusable.min(margin / 8);
+        let room = free + from_margin - history_to_come;
+        let estimate = self.capacity.sample(index + room);
+        let stop = self.stop.sample(index + free + margin - reserve);
+        if room > margin / 8 {
             self.size_at_shortage = None;
         } else if estimate <= index && self.size_at_shortage.is_none() {
             self.size_at_shortage = Some(index);
         }
-        if free >= -self.margin / 4 {
-            self.size_at_misfit = None;
-        }
-        let ceiling = self.ceiling(Sample { index, free: estimate - index });
-        let capacity = self.size_at_shortage.unwrap_or(estimate).min(ceiling.unwrap_or(i64::MAX));
         // Whatever else fills the memory, a nearly empty node takes writes.
-        capacity.max(self.margin / 8) as u64
-    }
-
-    /// Stops the index if its growth takes the process far into the margin. A process that is there for another reason,
-    /// such as a fragmented heap, may still replace deleted keys.
-    fn ceiling(&mut self, lasting: Sample) -> Option<i64> {
-        let step = self.margin / 16;
-        let overdraft = -lasting.free;
-        let index_growth = lasting.index - self.smallest.index;
-        let memory_growth = self.smallest.free - lasting.free;
-        if overdraft > self.margin / 4 && index_growth > step && memory_growth > step {
-            self.size_at_misfit = Some(lasting.index.min(self.size_at_misfit.unwrap_or(i64::MAX)));
-            self.smallest = lasting;
+        let floor = margin / 8;
+        IndexBounds {
+            capacity: self.size_at_shortage.unwrap_or(estimate).max(floor) as u64,
+            stop: stop.max(floor) as u64,
         }
-        let endangers_clients = overdraft > self.margin / 2 - step;
-        if endangers_clients { Some(lasting.index) } else { self.size_at_misfit }
     }
 }
 

@@ -281,6 +281,7 @@ impl<C: Clone> ReplicaDriver<C> {
         figures.headroom_bytes.store(space.own.headroom, Relaxed);
         figures.data_bytes_peak.fetch_max(self.replica.data_bytes(), Relaxed);
         figures.is_cache_crowded_out.store(self.replica.is_cache_crowded_out(), Relaxed);
+        figures.is_cache_at_capacity.store(self.replica.is_cache_at_capacity(), Relaxed);
         figures.evicted_keys.store(self.replica.evictor.evicted, Relaxed);
     }
 

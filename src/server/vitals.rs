@@ -178,6 +178,7 @@ impl Vitals {
             memory_bytes: Some(memory::size()),
             free_memory: Some(memory::records::lasting_free()),
             index_capacity: self.surroundings.latest().own_index_capacity,
+            index_stop: self.surroundings.latest().own_index_stop,
             critical: Some(problems.critical().map(str::to_owned).collect()),
             unix_ms: None,
             carried_ms: None,
@@ -215,6 +216,7 @@ impl Vitals {
         self.surroundings.update(|surroundings| {
             surroundings.majority_disk = cluster.majority_disk();
             surroundings.peers_index_capacity = cluster.peers_index_capacity();
+            surroundings.peers_index_stop = cluster.peers_index_stop();
         });
     }
 
@@ -278,5 +280,6 @@ fn resources_in(stats: &NodeStats, extras: &StatsExtras, age: Duration) -> Voter
         memory_bytes: extras.memory_bytes,
         free_memory: extras.free_memory,
         index_capacity: extras.index_capacity,
+        index_stop: extras.index_stop,
     }
 }

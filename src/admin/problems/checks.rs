@@ -86,6 +86,7 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) headroom_bytes: u64,
     pub(in crate::admin) evicts: bool,
     pub(in crate::admin) is_cache_crowded_out: bool,
+    pub(in crate::admin) is_cache_at_capacity: bool,
     pub(in crate::admin) bans: &'a Bans,
     pub(in crate::admin) time: &'a PublishedTime,
 }
@@ -296,6 +297,9 @@ pub(super) fn banned_request(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn index(node: &Observed<'_>) -> Diagnosis {
+    if node.member?.is_cache_at_capacity {
+        return None;
+    }
     let used = node.member?.store.index_bytes();
     let limit = node.metrics.index_limit_bytes.get();
     if node.member?.evicts && high_percent(used, limit)? < EVICTING_WARNING_PERCENT {

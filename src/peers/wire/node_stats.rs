@@ -28,6 +28,7 @@
 //! | 10 | the numbers of the members with which the sender is linked both ways, in 4 bytes each; absent up to 0.4.0 |
 //! | 11 | like tag 9, by the last agreed time that the sender carries; absent if it carries none, and up to 0.4.0 |
 //! | 13 | the sender's free memory, apart from passing work, in 8 bytes; absent up to 0.4.0 |
+//! | 14 | the size of the index at which the sender would have only the reserve of its memory left, in 8 bytes; absent up to 0.4.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -54,6 +55,7 @@ const NEEDS_DRAIN: u16 = 8;
 const UNIX_MS: u16 = 9;
 const LINKS: u16 = 10;
 const CARRIED_MS: u16 = 11;
+const INDEX_STOP: u16 = 14;
 /// No clock shows a later time, and sums of such times cannot overflow.
 const UNIX_MS_MAX: u64 = 1 << 48;
 
@@ -66,6 +68,8 @@ pub(crate) struct StatsExtras {
     pub(crate) critical: Option<Vec<String>>,
     /// The size of the index that its memory can hold.
     pub(crate) index_capacity: Option<u64>,
+    /// The size of the index at which it would have only the reserve of its memory left.
+    pub(crate) index_stop: Option<u64>,
     /// The limit on its memory.
     pub(crate) memory_bytes: Option<u64>,
     /// Its free memory, apart from passing work.
@@ -212,6 +216,7 @@ impl NodeStats {
                 }
                 INDEX_CAPACITY => extras.index_capacity = Some(item.u64()?),
                 FREE_MEMORY => extras.free_memory = Some(item.u64()?),
+                INDEX_STOP => extras.index_stop = Some(item.u64()?),
                 MEMORY_BYTES => extras.memory_bytes = Some(item.u64()?),
                 DEPARTING => extras.departing = decode_members(item.rest()),
                 NEEDS_DRAIN => extras.needs_drain = true,
@@ -259,6 +264,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(bytes) = extras.free_memory {
             put_item(head, FREE_MEMORY, &bytes.to_le_bytes());
+        }
+        if let Some(bytes) = extras.index_stop {
+            put_item(head, INDEX_STOP, &bytes.to_le_bytes());
         }
     };
     frame::write(out, head, |_| Ok(()))

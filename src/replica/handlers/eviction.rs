@@ -37,10 +37,20 @@ impl<C: Clone> Replica<C> {
 
     fn excess_data(&self) -> Option<DataSize> {
         let store = self.applier.store();
-        let index = self.evictor.index_room.bytes(self.applier.index_bytes(), self.space().index_limit);
-        let room = DataSize { index, disk: self.surroundings.disk_room.unwrap_or(u64::MAX) };
+        let room = DataSize { index: self.limits.index_bytes, disk: self.surroundings.disk_room.unwrap_or(u64::MAX) };
         // Free space would be a poor measure, because it follows only after merges.
-        DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room)
+        let mut excess = DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room);
+        excess.index = excess.index.max(self.index_marks.excess(self.measured_index()));
+        (excess != DataSize::default()).then_some(excess)
+    }
+
+    /// Whether the index may stay at its limit without harm, because each write replaces cache entries.
+    pub(crate) fn is_cache_at_capacity(&self) -> bool {
+        let index = self.measured_index();
+        self.surroundings.eviction_rules.is_some()
+            && index.capacity < self.limits.index_bytes
+            && !index.is_stopped()
+            && !self.is_cache_crowded_out()
     }
 
     /// Whether this leader has lately had to evict every key that it may.
@@ -50,9 +60,6 @@ impl<C: Clone> Replica<C> {
 
     /// Must follow apply. Returns whether [`Replica::evict`] has work to do.
     pub(crate) fn finish_eviction(&mut self) -> bool {
-        if self.surroundings.eviction_rules.is_some() {
-            self.evictor.index_room.observe(self.applier.index_bytes(), self.space().index_limit);
-        }
         if !self.removers[Removal::Eviction].is_in_flight(self.applier.applied()) {
             self.evictor.evicted += std::mem::take(&mut self.evictor.victims_in_flight);
         }
@@ -117,11 +124,12 @@ impl<C: Clone> Replica<C> {
 
     /// Turns a refusal for lack of space into a wait, while eviction has keys to remove.
     pub(super) fn await_eviction(&self, refusal: WriteRefusal) -> WriteRefusal {
+        let may_gain_space = self.has_evicted_within(STALL_MS_MAX) && !self.measured_index().is_stopped();
         let makes_room = self.surroundings.eviction_rules.is_some()
             && !self.evictor.search.is_exhausted
             && self.now < self.evictor.progress_at + STALL_MS_MAX
             && self.space().refuses_producers()
-            && (self.has_evicted_within(STALL_MS_MAX) || self.excess_data().is_some());
+            && (may_gain_space || self.excess_data().is_some());
         if makes_room && !refusal.is_temporary() {
             WriteRefusal { reason: RefusalReason::Eviction, ..refusal }
         } else {

@@ -3,6 +3,7 @@
 use crate::replica::Replica;
 use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
 use crate::replica::hold::{Obstacle, RefusalReason, WriteRefusal};
+use crate::replica::index_limit::MeasuredIndex;
 use crate::replica::outcome::{Busy, Cause};
 use crate::replica::space::{DiskLevel, Space};
 use crate::replica::surroundings::Surroundings;
@@ -47,6 +48,8 @@ impl<C: Clone> Replica<C> {
 
     /// Returns the state of the disks and the index at this moment.
     pub(crate) fn space(&self) -> Space {
+        let index = self.measured_index();
+        let is_eviction_on = self.surroundings.eviction_rules.is_some();
         Space {
             own: self.level_of(self.surroundings.own_disk),
             majority: self.level_of(self.surroundings.majority_disk),
@@ -55,9 +58,17 @@ impl<C: Clone> Replica<C> {
             merges_lack_room: self.log.merges_lack_room(),
             is_obstructed: self.node.is_obstructed(false),
             leads_full_voter: self.node.is_leader() && self.node.has_full_voter(),
-            index_bytes: self.applier.index_bytes(),
-            index_limit: self.limits.index_bytes.min(self.surroundings.index_capacity()),
-            is_eviction_on: self.surroundings.eviction_rules.is_some(),
+            index_bytes: index.bytes,
+            index_limit: self.limits.index_bytes.min(self.index_marks.limit(index, is_eviction_on)),
+            is_eviction_on,
+        }
+    }
+
+    pub(in crate::replica) fn measured_index(&self) -> MeasuredIndex {
+        MeasuredIndex {
+            bytes: self.applier.index_bytes(),
+            capacity: self.surroundings.index_capacity(),
+            stop: self.surroundings.index_stop(),
         }
     }
 

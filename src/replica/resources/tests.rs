@@ -40,3 +40,11 @@ fn the_room_includes_the_files_and_shrinks_only_after_a_lasting_loss() {
     assert_eq!(room_after(100, 300), Some(400));
     assert_eq!(room_after(900, 300), Some(1_000));
 }
+
+#[test]
+fn a_silent_peer_does_not_stop_producers() {
+    for (seconds, stop) in [(4, Some(100)), (5, None)] {
+        let peer = VoterResources { index_stop: Some(100), age: Duration::from_secs(seconds), ..voter(1, 1) };
+        assert_eq!(ClusterResources { own: None, peers: vec![peer, voter(1, 1)] }.peers_index_stop(), stop);
+    }
+}

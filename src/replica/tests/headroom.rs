@@ -36,7 +36,7 @@ impl Alone {
         panic!("no reply in {:?}", self.replica.position());
     }
 
-    fn admitted(&mut self) -> Vec<SpaceUse> {
+    pub(super) fn admitted(&mut self) -> Vec<SpaceUse> {
         let mut all = ALL.to_vec();
         all.retain(|space_use| self.admits(noted(*space_use, b"k", 1)));
         all

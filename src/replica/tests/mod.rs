@@ -4,6 +4,7 @@ mod admission;
 mod bulk_load;
 mod collections;
 mod direct_rounds;
+mod eviction;
 mod forks;
 mod headroom;
 mod history;

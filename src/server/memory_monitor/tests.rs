@@ -1,50 +1,74 @@
 use super::*;
 
-/// Returns the capacity after this state has lasted.
+fn state(index: i64, free: i64) -> Sample {
+    Sample { index, free, reusable: 0, history_to_come: 0, usual_margin: 64 }
+}
+
+/// Returns the size from which producers are refused after one sample.
+fn at_once(estimator: &mut CapacityEstimator, index: i64, free: i64) -> u64 {
+    let bounds = estimator.sample(state(index, free));
+    bounds.capacity.min(bounds.stop)
+}
+
+/// Returns the size from which producers are refused after this state has lasted.
 fn lasting(estimator: &mut CapacityEstimator, index: i64, free: i64) -> u64 {
     for _ in 1..LASTING_SAMPLES {
-        estimator.sample(index, free);
+        at_once(estimator, index, free);
     }
-    estimator.sample(index, free)
+    at_once(estimator, index, free)
 }
 
 #[test]
 fn only_lasting_use_of_memory_lowers_the_capacity() {
-    let mut estimator = CapacityEstimator::new(64);
-    assert_eq!(estimator.sample(50, 100), 150);
-    assert_eq!(estimator.sample(50, -20), 150);
+    let mut estimator = CapacityEstimator::default();
+    assert_eq!(at_once(&mut estimator, 50, 100), 150);
+    assert_eq!(at_once(&mut estimator, 50, -20), 150);
     assert_eq!(lasting(&mut estimator, 50, 70), 120);
-    assert_eq!(estimator.sample(50, 100), 150);
+    assert_eq!(at_once(&mut estimator, 50, 100), 150);
 }
 
 #[test]
 fn deletes_make_room_although_no_memory_becomes_free() {
-    let mut estimator = CapacityEstimator::new(64);
+    let mut estimator = CapacityEstimator::default();
     assert_eq!(lasting(&mut estimator, 140, -3), 140);
     assert_eq!(lasting(&mut estimator, 145, -8), 140, "the headroom of workers does not raise the capacity");
     assert_eq!(lasting(&mut estimator, 100, -8), 140);
-    assert_eq!(estimator.sample(100, 50), 150);
+    assert_eq!(at_once(&mut estimator, 100, 50), 150);
 }
 
 #[test]
 fn an_empty_index_always_has_room() {
-    assert_eq!(lasting(&mut CapacityEstimator::new(64), 0, -30), 8);
+    assert_eq!(lasting(&mut CapacityEstimator::default(), 0, -30), 8);
 }
 
 #[test]
 fn keys_that_cannot_reuse_the_memory_of_deleted_keys_are_stopped() {
-    let mut estimator = CapacityEstimator::new(64);
+    let mut estimator = CapacityEstimator::default();
     assert_eq!(lasting(&mut estimator, 140, 0), 140);
-    assert_eq!(lasting(&mut estimator, 70, 0), 140);
-    assert_eq!(estimator.sample(87, -17), 87);
-    assert_eq!(lasting(&mut estimator, 60, -17), 87, "the capacity does not follow deletes or evictions");
-    assert_eq!(estimator.sample(66, -23), 66);
-    assert_eq!(lasting(&mut estimator, 50, -29), 50, "nothing may grow near the claim of clients");
+    assert_eq!(lasting(&mut estimator, 70, 0), 118);
+    assert_eq!(at_once(&mut estimator, 118, -48), 118);
+}
+
+#[test]
+fn a_node_in_its_reserve_keeps_its_capacity() {
+    let mut estimator = CapacityEstimator::default();
+    assert_eq!(lasting(&mut estimator, 140, -40), 140);
+    assert_eq!(at_once(&mut estimator, 140, -50), 140);
+    assert_eq!(lasting(&mut estimator, 120, -50), 118);
+    assert_eq!(estimator.sample(state(120, -50)).capacity, 140);
+}
+
+#[test]
+fn an_explicit_ceiling_and_gaps_in_the_heap_together_give_half_of_the_margin() {
+    for (has_explicit_ceiling, reusable, stop) in [(true, 0, 148), (true, 99, 156), (false, 99, 156)] {
+        let mut estimator = CapacityEstimator { has_explicit_ceiling, ..CapacityEstimator::default() };
+        assert_eq!(estimator.sample(Sample { reusable, ..state(100, 0) }), IndexBounds { capacity: 132, stop });
+    }
 }
 
 #[test]
 fn deletes_make_room_in_a_fragmented_heap() {
-    let mut estimator = CapacityEstimator::new(64);
+    let mut estimator = CapacityEstimator::default();
     assert_eq!(lasting(&mut estimator, 140, 0), 140);
     assert_eq!(lasting(&mut estimator, 140, -14), 140);
     assert_eq!(lasting(&mut estimator, 115, -18), 140);

@@ -23,6 +23,7 @@ pub(crate) struct PublishedSpace {
     /// How many keys this node has evicted as the leader.
     pub(crate) evicted_keys: AtomicU64,
     pub(crate) is_cache_crowded_out: AtomicBool,
+    pub(crate) is_cache_at_capacity: AtomicBool,
     /// The cause of the latest lasting refusal, until the checks for problems take it.
     pub(crate) last_obstacle: Mutex<Option<Obstacle>>,
 }

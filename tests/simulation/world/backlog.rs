@@ -148,15 +148,17 @@ impl World {
     }
 
     /// Whether a node's measurements leave a producer nothing but the headroom, by the rule in the manual.
-    pub(super) fn has_only_headroom(&self, node: usize, segment_capacity: u64) -> bool {
+    pub(super) fn has_only_headroom(&self, node: usize, replica: &Replica<u64>) -> bool {
         let Some(plan) = self.plan.scarcity else { return false };
         let process = self.members[node].running();
         let measured = process.shared.surroundings.latest();
-        let default = (4 * segment_capacity).min(measured.majority_disk.size / 16);
+        let default = (4 * replica.log.usual_bytes()).min(measured.majority_disk.size / 16);
         let default = if Feature::Headroom.is_available_at(process.read_queue.level()) { default } else { 0 };
         let mut capacities = measured.own_index_capacity.into_iter().chain(measured.peers_index_capacity);
+        // A cache keeps its size when the capacity falls, and its writes may be a group ahead of eviction.
+        let cache_bytes = if measured.eviction_rules.is_some() { replica.index_marks.target } else { 0 };
         measured.majority_disk.free < plan.headroom_bytes.unwrap_or(default)
-            || capacities.any(|capacity| process.store.index_bytes() >= capacity)
+            || capacities.any(|capacity| process.store.index_bytes() >= capacity.max(cache_bytes + capacity / 100))
     }
 
     /// Counts the waits and the evictions that a shortage has caused in this turn.

@@ -36,7 +36,7 @@ impl World {
             admission: process.traffic.admission.state(),
             evicted: driver.replica().evictor.evicted,
             time_term: process.time.sample_at(0).leader.term,
-            has_only_headroom: self.has_only_headroom(node, driver.replica().log.usual_bytes()),
+            has_only_headroom: self.has_only_headroom(node, driver.replica()),
         };
         let floor = driver.replica().node().floor();
         let mut host = Host { world: self, node, before, floor, jobs: Vec::new(), work: None };

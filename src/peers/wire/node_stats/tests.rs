@@ -35,6 +35,7 @@ fn the_extras_are_further_tags() {
         (StatsExtras { admin_url: Some("https://a:1".into()), ..StatsExtras::default() }, b"\x03\0\x0b\0https://a:1"),
         (StatsExtras { free_memory: Some(9), ..StatsExtras::default() }, b"\x0d\0\x08\0\x09\0\0\0\0\0\0\0"),
         (StatsExtras { memory_bytes: Some(9), ..StatsExtras::default() }, b"\x06\0\x08\0\x09\0\0\0\0\0\0\0"),
+        (StatsExtras { index_stop: Some(7), ..StatsExtras::default() }, b"\x0e\0\x08\0\x07\0\0\0\0\0\0\0"),
         (StatsExtras { index_capacity: Some(7), ..StatsExtras::default() }, b"\x05\0\x08\0\x07\0\0\0\0\0\0\0"),
         (
             StatsExtras { departing: vec![NodeId(2), NodeId(5)], ..StatsExtras::default() },
