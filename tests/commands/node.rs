@@ -98,6 +98,11 @@ impl MemoryNode {
         &self.frontend.node().shared
     }
 
+    /// Makes the node a follower that knows no leader.
+    pub(super) fn step_down(&self) {
+        self.frontend.node().attached.get().expect("it serves").raft.read_index.set_serving(0);
+    }
+
     pub(super) fn users(&self) -> &Users {
         &self.frontend.node().users
     }

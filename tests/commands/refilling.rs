@@ -46,6 +46,14 @@ fn the_redis_commands_that_a_node_answers_itself_are_refused() {
 }
 
 #[test]
+fn a_follower_refuses_such_redis_commands_too() {
+    assert_refused_with_users("INFO", |node| {
+        node.step_down();
+        matches!(node.redis().run("INFO"), Reply::Error(text) if text.contains(AWAITS_RECORDS))
+    });
+}
+
+#[test]
 fn the_status_is_that_for_strangers() {
     assert_refused_with_users("STATUS", |node| call_native(node, Command::Status as u8, b"") == b"{}");
 }

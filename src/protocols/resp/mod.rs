@@ -242,11 +242,13 @@ impl Resp {
     /// A failure aborts an open transaction, which would otherwise run without this command if the user is enabled
     /// again before EXEC.
     fn check_login(&self, context: &Context<'_>) -> Result<(), Stop> {
+        let is_wrongly_open = context.users.is_wrongly_open();
         // A follower may not have applied the user's record yet.
         let lacks = if context.is_remote {
             context.caller.is_unauthenticated()
+                || (is_wrongly_open && context.caller.principal().identity.name().is_none())
         } else {
-            !context.caller.permissions().include(Need::User) || context.users.is_wrongly_open()
+            !context.caller.permissions().include(Need::User) || is_wrongly_open
         };
         if lacks && context.users.awaits_records() {
             return Err(Stop::Abort(Fault::overload(AWAITS_RECORDS)));
