@@ -50,7 +50,7 @@ class Nodes(ApexKV):
         secret = scratch.folder / "root.secret"
         secret.touch(0o600)
         secret.write_bytes(SECRET)
-        flags = [*STEADY, "--root-secret-file", str(secret), *flags]
+        flags = [*(STEADY if len(preludes) > 1 else []), "--root-secret-file", str(secret), *flags]
         super().__init__(scratch, programs, len(preludes), server=launcher, flags=flags, etcd_api=etcd_api, sentinels=True)
         self.wait_ready()
 
