@@ -102,7 +102,11 @@ fn choose_path(
         }
     }
     match read::run(pipeline, attached, requests, sender)? {
-        0 => execute::run(pipeline, attached, requests, sender),
+        0 => {
+            // In a crowd, the first attempts would otherwise use up the time of all.
+            pipeline.note_answered();
+            execute::run(pipeline, attached, requests, sender)
+        }
         count => Ok(count),
     }
 }

@@ -18,7 +18,7 @@ use crate::runtime::grants::step;
 use crate::runtime::memory::Claim;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
-use crate::service::limits::{ARGUMENT_OVERHEAD, has_room_for_value};
+use crate::service::limits::{ARGUMENT_OVERHEAD, WRITE_BYTES_MAX, has_room_for_value};
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::session::SharedState;
@@ -28,6 +28,9 @@ use crate::storage::files::reserved::database_key;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// A SET with all its options has no more.
+const FEW_ARGUMENTS: usize = 7;
 
 /// The number of the first request of a batch, and its purpose.
 #[derive(Clone, Copy)]
@@ -94,13 +97,16 @@ impl<'a> WriteBatch<'a> {
         let mut blind = BlindView::new(&shared.time);
         blind.level = level;
         let mut estimate = 0;
-        let mut arguments_max = 0;
+        let mut key_bytes = 0;
         for (_, call) in blind_writes(requests) {
             estimate += call.args.wire().len() + 64;
-            arguments_max = arguments_max.max(call.args.len());
+            if call.args.len() > FEW_ARGUMENTS {
+                // A DEL also copies its keys, to count them.
+                key_bytes += call.args.len() * ARGUMENT_OVERHEAD + 2 * call.args.wire().len().min(WRITE_BYTES_MAX);
+            }
         }
         let timeout = Duration::from_millis(requests.first().map_or(0, |first| first.timeout_ms).into());
-        step::cover(Claim::Request, estimate + arguments_max * ARGUMENT_OVERHEAD, timeout)?;
+        step::cover(Claim::Request, estimate + key_bytes, timeout)?;
         blind.records.reserve(estimate);
         for (at, call) in blind_writes(requests) {
             let start = blind.records.len();

@@ -62,7 +62,7 @@ pub(crate) const READ_KEYS_MAX: usize = 10_000;
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
 /// The most memory that such a read takes, with its reply.
-pub(crate) const READ_STEP_BYTES: usize = 4 << 20;
+pub(crate) const READ_STEP_BYTES: usize = 5 << 20;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 /// The same on a full disk, where a pop must not take as much space as it frees.

@@ -202,7 +202,7 @@ fn search<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, form: Form) -> CommandResul
     }
     if query.has_details() {
         // Four fields, of which the last has two coordinates.
-        txn.charge_items(0, hits.len() * 6 * size_of::<Reply<'_>>())?;
+        txn.charge(0, hits.len() * 6 * size_of::<Reply<'_>>())?;
     }
     Ok(Reply::Array(hits.into_iter().map(|hit| hit.reply(&query)).collect()))
 }

@@ -5,6 +5,7 @@ use super::status::Status;
 use crate::runtime::promise::Waker;
 use crate::service::cluster::standing::Standing;
 use crate::service::replies::chunks::ReplyChunks;
+use apexkv_client::protocol::LARGEST_KEY;
 use std::sync::LazyLock;
 use std::time::Instant;
 
@@ -107,6 +108,12 @@ impl Method {
     pub(crate) fn is_recipe(self) -> bool {
         use Method::*;
         matches!(self, Lock | Unlock | Campaign | Proclaim | Leader | Observe | Resign)
+    }
+
+    /// Returns the memory with which a recipe builds one KV call from a request of `length` bytes. It copies the value
+    /// a few times, and the name for each of its keys and ranges.
+    pub(crate) fn recipe_bytes(self, length: usize) -> usize {
+        if self.is_recipe() { 4 * length + 12 * length.min(LARGEST_KEY) } else { 0 }
     }
 }
 

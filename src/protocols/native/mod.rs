@@ -35,9 +35,11 @@ use crate::protocols::native::export::OpenExport;
 use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
 use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::runtime::crash;
+use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
+use crate::runtime::memory::Claim;
 use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
-use crate::service::limits::timeout_ms;
+use crate::service::limits::{READ_STEP_BYTES, timeout_ms};
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
@@ -97,6 +99,9 @@ impl Native {
             client.call(self, request(&admin::DENY), &principal)?;
             return Ok(Flow::Continue);
         }
+        let part_bytes = if self.backup.is_some() || self.export.is_some() { READ_STEP_BYTES } else { 0 };
+        // Ignore errors: a node has few backups and exports, and a refusal would end one.
+        let _grant = Grant::take(Claim::Buffer, part_bytes, LASTING_SHORTAGE);
         let reply = match local {
             LocalRequest::Member(order) => admin::member(client.node(), order),
             LocalRequest::Export(request) => export::run(&mut self.export, client, request, timeout_ms)?,

@@ -9,7 +9,12 @@ use crate::service::limits::{Limits, READ_STEP_BYTES};
 /// Waits until the current step may run the command `name`. A short command such as MULTI or SELECT is never refused,
 /// which would change the meaning of the commands after it.
 pub(super) fn cover(name: &str, args: &Args<'_>, limits: &Limits) -> Result<(), Fault> {
-    let is_long_report = matches!(name, "command" | "slowlog") || (name == "client" && args.is(1, "LIST"));
+    let is_long_report = match name {
+        "command" | "slowlog" => true,
+        "client" => args.is(1, "LIST"),
+        "apexkv" => args.is(1, "LEASED"),
+        _ => false,
+    };
     let report_bytes = if is_long_report { READ_STEP_BYTES } else { 0 };
     let bytes = report_bytes + 2 * args.working_memory();
     if bytes > FREE_STEP_BYTES {

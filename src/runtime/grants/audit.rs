@@ -30,8 +30,10 @@ pub(crate) fn enrol() {
     }
 }
 
-/// Checks the peak so far, and allows `bytes` more.
-pub(super) fn extend(bytes: usize) {
+/// Checks the peak so far, and allows `bytes` more. A reservation in a share counts like a grant: it precedes the use
+/// too, and fails in a shortage.
+#[inline]
+pub(crate) fn extend(bytes: usize) {
     if let Some(ceiling) = check() {
         CEILING.set(Some(ceiling.saturating_add_unsigned(bytes)));
     }

@@ -69,6 +69,12 @@ pub(crate) fn try_cover(claim: Claim, bytes: usize) -> Result<(), NoMemory> {
     cover(claim, bytes, Duration::ZERO)
 }
 
+/// Like [`try_cover`], for a thread that tries again later. As input, its demand passes the waiting steps. As a step,
+/// the demand may use the reserve.
+pub(crate) fn poll_cover(bytes: usize) -> bool {
+    [Claim::Input, Claim::Request].into_iter().any(|claim| try_cover(claim, bytes).is_ok())
+}
+
 fn renew(claim: Claim, bytes: usize, timeout: Duration) -> Result<(), NoMemory> {
     pause();
     let bytes = bytes.saturating_add(EXTRA_BYTES);

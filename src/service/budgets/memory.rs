@@ -14,7 +14,7 @@
 
 use crate::replica::admission::AdmissionControl;
 use crate::runtime::grants::account::NoMemory;
-use crate::runtime::grants::step;
+use crate::runtime::grants::{audit, step};
 use crate::runtime::memory::limit::Ceiling;
 use crate::runtime::memory::{self, Claim};
 use crate::runtime::memory_plan::ClientShares;
@@ -164,6 +164,7 @@ impl Reservation {
 
     /// Adds `bytes` if they fit into the share, and returns whether they did.
     pub(crate) fn try_grow(&mut self, bytes: usize) -> bool {
+        audit::extend(bytes);
         self.resize(self.bytes + bytes);
         let is_spared = self.bytes <= SPARED_BYTES && self.share.used.load(Relaxed) <= self.share.limit();
         let fits = is_spared || !self.share.is_exhausted();
@@ -179,6 +180,7 @@ impl Reservation {
         let grow = |used| (used <= self.share.present_limit(used)).then_some(used + bytes);
         let has_grown = self.share.used.try_update(Relaxed, Relaxed, grow).is_ok();
         if has_grown {
+            audit::extend(bytes);
             self.bytes += bytes;
         }
         has_grown

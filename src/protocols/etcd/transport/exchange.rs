@@ -549,7 +549,7 @@ impl Running {
                     if is_streaming && !self.open.call.wants_request() {
                         return Ok((true, None));
                     }
-                    if !cover_decoding(length, self.open.method, limits) {
+                    if !cover_decoding(length, self.encoding, self.open.method, limits) {
                         if awaited_since + limits.request_timeout <= now {
                             return Err(Status::TOO_MANY_REQUESTS);
                         }

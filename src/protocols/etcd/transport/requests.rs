@@ -6,7 +6,6 @@ use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::messages::{items_max, request_from_json_within};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::grants::step;
-use crate::runtime::memory::Claim;
 use crate::service::limits::Limits;
 
 /// A gRPC message begins with a flag for compression, and its length in four bytes.
@@ -18,7 +17,7 @@ const TRUNCATED: Status = Status::constant(Code::Internal, "the request ends in 
 
 /// Whether the current step may decode a message of `length` bytes, and copy it for the leader. Never waits, because
 /// the thread has other calls.
-pub(super) fn cover_decoding(length: usize, method: Method, limits: &Limits) -> bool {
+pub(super) fn cover_decoding(length: usize, encoding: Encoding, method: Method, limits: &Limits) -> bool {
     /// An item of a list takes two bytes of a message, and this much memory.
     const ITEM_BYTES: usize = 384;
     /// A shorter message is never held up: it may renew a lease.
@@ -27,9 +26,8 @@ pub(super) fn cover_decoding(length: usize, method: Method, limits: &Limits) -> 
         return true;
     }
     let items = if method == Method::Txn { items_max(method, limits).min(length / 2) } else { 0 };
-    let bytes = 2 * length + items * ITEM_BYTES;
-    // As input, the message passes the waiting steps. As a step, it may use the reserve.
-    [Claim::Input, Claim::Request].into_iter().any(|claim| step::try_cover(claim, bytes).is_ok())
+    let copies = if encoding == Encoding::Json { 3 } else { 2 };
+    step::poll_cover(copies * length + method.recipe_bytes(length) + items * ITEM_BYTES)
 }
 
 /// What the unread part of the body begins with.

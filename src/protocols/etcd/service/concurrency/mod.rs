@@ -23,8 +23,11 @@ mod single;
 use crate::protocols::etcd::call::{Call, Method, Step};
 use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::grants::step::{FREE_STEP_BYTES, poll_cover};
 use recipe::Recipe;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+const MEMORY_RETRY: Duration = Duration::from_millis(20);
 
 /// Starts a call of these services. Its request follows.
 pub(super) fn open(mut sender: Sender, method: Method) -> Box<dyn Call> {
@@ -32,11 +35,13 @@ pub(super) fn open(mut sender: Sender, method: Method) -> Box<dyn Call> {
         // The replies to the steps are decoded here, so they must arrive whole.
         *is_grpc = false;
     }
-    Box::new(RecipeCall { method, stage: Stage::Open(sender) })
+    Box::new(RecipeCall { method, step_bytes: 0, stage: Stage::Open(sender) })
 }
 
 struct RecipeCall {
     method: Method,
+    /// The memory that a poll may take, to start the next KV call.
+    step_bytes: usize,
     stage: Stage,
 }
 
@@ -70,6 +75,7 @@ impl Call for RecipeCall {
 
     fn receive(&mut self, message: Vec<u8>) {
         if let Stage::Open(sender) = &self.stage {
+            self.step_bytes = if self.method.waits() { self.method.recipe_bytes(message.len()) } else { 0 };
             self.stage = start(sender.clone(), self.method, &message).map_or_else(Stage::Ended, Stage::Running);
         }
     }
@@ -83,6 +89,9 @@ impl Call for RecipeCall {
     fn poll(&mut self, now: Instant) -> Step {
         let step = match &mut self.stage {
             Stage::Open(_) => Ok(Step::Pending(None)),
+            Stage::Running(_) if self.step_bytes > FREE_STEP_BYTES && !poll_cover(self.step_bytes) => {
+                Ok(Step::Pending(Some(now + MEMORY_RETRY)))
+            }
             Stage::Running(recipe) => recipe.poll(now),
             Stage::Ended(status) => Err(status.clone()),
         };

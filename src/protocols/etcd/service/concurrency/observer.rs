@@ -2,7 +2,7 @@
 
 use super::changes::{Change, Changes};
 use super::queue::Queue;
-use super::recipe::{Recipe, outwaits, parse};
+use super::recipe::{Recipe, outwaits, parse_leader};
 use crate::protocols::etcd::call::{Method, Step};
 use crate::protocols::etcd::messages::{
     Event, EventType, KeyValue, LeaderRequest, LeaderResponse, RangeResponse, ResponseHeader, WatchCreateRequest,
@@ -99,7 +99,7 @@ impl Recipe for Observer {
                             self.read_again()?;
                             continue;
                         }
-                        UnaryStep::Done(result) => parse(&result?)?,
+                        UnaryStep::Done(result) => parse_leader(&result?)?,
                     };
                     let first = reply.kvs.pop();
                     self.header = reply.header.unwrap_or_default();

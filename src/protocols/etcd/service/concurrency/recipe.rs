@@ -1,8 +1,12 @@
 //! What all recipes share.
 
 use crate::protocols::etcd::call::{ReplyMessage, Step};
+use crate::protocols::etcd::messages::RangeResponse;
 use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::grants::account::LASTING_SHORTAGE;
+use crate::runtime::grants::step;
+use crate::runtime::memory::Claim;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
@@ -15,6 +19,12 @@ pub(super) trait Recipe {
 /// Decodes the reply to a step.
 pub(super) fn parse<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
     M::decode(&reply.bytes[..]).map_err(|error| Status::new(Code::Internal, format!("a reply is malformed: {error}")))
+}
+
+/// Like [`parse`], for the reply with the leader's value, which is then encoded again. A read soon gets its turn.
+pub(super) fn parse_leader(reply: &ReplyMessage) -> Result<RangeResponse, Status> {
+    step::cover(Claim::Read, 2 * reply.bytes.len(), LASTING_SHORTAGE).map_err(|_| Status::TOO_MANY_REQUESTS)?;
+    parse(reply)
 }
 
 /// Whether a waiting call goes on after a step has failed: it does unless its client is better off at another node.

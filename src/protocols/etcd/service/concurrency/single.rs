@@ -1,7 +1,7 @@
 //! Unlock, Proclaim, Resign and Leader: one KV call each.
 
 use super::queue::{self, Queue};
-use super::recipe::{Recipe, parse};
+use super::recipe::{Recipe, parse, parse_leader};
 use crate::protocols::etcd::call::{Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::{
     DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
@@ -58,7 +58,7 @@ impl Single {
                 header
             }
             _ => {
-                let RangeResponse { header, mut kvs, .. } = parse(reply)?;
+                let RangeResponse { header, mut kvs, .. } = parse_leader(reply)?;
                 let leader = kvs.pop().ok_or(NO_LEADER)?;
                 return Ok(message(&LeaderResponse { header, kv: Some(leader) }));
             }
