@@ -62,3 +62,15 @@ fn the_status_is_that_for_strangers() {
 fn a_watch_is_refused() {
     assert_refused_with_users("WATCH", |node| call_native(node, WATCH, &[0; 25]).ends_with(AWAITS_RECORDS.as_bytes()));
 }
+
+#[test]
+fn a_follower_keeps_a_transaction_together_for_the_leader() {
+    let node = MemoryNode::start();
+    node.users().has_lost_files.store(true, SeqCst);
+    node.users().is_login_required_elsewhere.store(true, SeqCst);
+    node.step_down();
+    let mut redis = node.redis();
+    for command in ["MULTI", "INCR counter", "DISCARD"] {
+        assert!(!matches!(redis.run(command), Reply::Error(_)), "{command}");
+    }
+}

@@ -187,7 +187,15 @@ impl Resp {
         if self.state.sentinel.is_none() {
             self.note_arrival(args, context);
         }
-        if !(row.has(session::NO_LOGIN) || self.state.sentinel.is_some() || is_queueing && ends_transaction) {
+        // The leader may accept the commands around these, which a refusal here would give another meaning.
+        let is_left_to_leader = context.is_remote
+            && matches!(row.name, "multi" | "exec" | "discard" | "watch" | "unwatch" | "select" | "ping")
+            && context.users.awaits_records();
+        if !(is_left_to_leader
+            || row.has(session::NO_LOGIN)
+            || self.state.sentinel.is_some()
+            || is_queueing && ends_transaction)
+        {
             self.check_login(context)?;
         }
         // WATCH asks by itself, because its refusal must make EXEC fail.
