@@ -10,7 +10,7 @@ use crate::runtime::memory::{self, Claim};
 use crate::service::budgets::input_budget::{FREE_BYTES, FrameId, InputBudget};
 use rustix::io::Errno;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Buffer bytes that an idle connection keeps.
 pub(crate) const IDLE_BYTES: usize = 16 << 10;
@@ -20,6 +20,7 @@ const PIPELINE_BYTES: usize = 256 << 10;
 const KEEP_BYTES: usize = 1 << 20;
 /// The unfilled part of a buffer holds a grant, so a large buffer grows in such steps.
 const GROWTH_MAX: usize = 4 << 20;
+const GRANT_RETRY: Duration = Duration::from_millis(100);
 
 /// A buffer of received bytes, of which a prefix has been consumed.
 pub(crate) struct ReceiveBuffer {
@@ -33,7 +34,6 @@ pub(crate) struct ReceiveBuffer {
     queued_frame: Option<FrameId>,
     /// Covers the capacity that has not been written to.
     grant: Option<Grant>,
-    has_waited_for_grant: bool,
     /// Set if the connection uses TLS.
     decryptor: Option<Decryptor>,
 }
@@ -48,7 +48,6 @@ impl ReceiveBuffer {
             held: 0,
             queued_frame: None,
             grant: None,
-            has_waited_for_grant: false,
             decryptor: None,
         }
     }
@@ -170,24 +169,30 @@ impl ReceiveBuffer {
         self.bytes.try_reserve_exact(target.saturating_sub(received)).is_ok()
     }
 
+    /// In a shortage only the oldest frame grows. Otherwise a crowd would fill the memory with frames of which none is
+    /// complete.
     fn take_grant(&mut self, bytes: usize, deadline: Instant) -> bool {
         self.grant = None;
-        self.grant = Grant::try_take(Claim::Input, bytes).ok();
-        if self.grant.is_none() {
-            self.has_waited_for_grant = true;
-            let mut timeout = deadline.saturating_duration_since(Instant::now());
-            if self.held > KEEP_BYTES {
-                // The frame holds memory that others need, and its deadline has grown with its length.
-                timeout = timeout.min(LASTING_SHORTAGE);
+        loop {
+            self.grant = Grant::try_take(Claim::Client, bytes).ok();
+            if self.grant.is_some() {
+                return true;
             }
-            self.grant = Grant::take(Claim::Input, bytes, timeout).ok();
+            let left = deadline.saturating_duration_since(Instant::now());
+            if self.budget.await_turn(&mut self.queued_frame, left.min(GRANT_RETRY)) {
+                // All later frames wait behind this one.
+                self.grant = Grant::take(Claim::Input, bytes, left.min(LASTING_SHORTAGE)).ok();
+                return self.grant.is_some();
+            }
+            if left.is_zero() {
+                return false;
+            }
         }
-        self.grant.is_some()
     }
 
     /// Whether the first frame had to queue for the budget or for a grant.
     pub(crate) fn has_queued_for_memory(&self) -> bool {
-        self.queued_frame.is_some() || self.has_waited_for_grant
+        self.queued_frame.is_some()
     }
 
     /// Whether the buffer holds more memory than an idle connection should.
@@ -217,7 +222,6 @@ impl ReceiveBuffer {
     }
 
     fn end_frame(&mut self) {
-        self.has_waited_for_grant = false;
         if let Some(frame) = self.queued_frame.take() {
             self.budget.complete(frame);
         }

@@ -153,6 +153,7 @@ impl Pipeline {
         self.since = received.map(|received| self.since.map_or(received, |since| since.max(received)));
         self.arrival = self.replies.next_slot();
         self.has_checked_expiry = false;
+        step::regain_patience();
     }
 
     /// Restarts the timeouts of later requests, because an earlier one got its reply at `time`.
@@ -375,7 +376,8 @@ impl Pipeline {
         cost: usize,
         writes: bool,
     ) -> Result<Result<Ticket, Fault>, Interrupt> {
-        let timeout_ms = requests[0].timeout_ms;
+        let began = self.since.is_none().then(Instant::now);
+        let mut timeout_ms = requests[0].timeout_ms;
         let bytes_of = |request: &Request<'_>| request.call().map_or(0, |call| call.args.memory());
         let bytes = copies * requests.iter().map(bytes_of).sum::<usize>();
         loop {
@@ -386,6 +388,9 @@ impl Pipeline {
             self.node.outlet.memory.in_flight.release(cost);
             if let Err(shortage) = step::cover(Claim::Request, bytes, self.time_left(timeout_ms)) {
                 return Ok(Err(shortage.into()));
+            }
+            if let Some(began) = began {
+                timeout_ms = requests[0].timeout_ms.saturating_sub(began.elapsed().as_millis() as u32);
             }
         }
     }

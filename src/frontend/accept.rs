@@ -13,6 +13,7 @@ use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
 use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
+use crate::runtime::grants::account::trim_heap;
 use crate::runtime::grants::audit;
 use crate::runtime::memory;
 use crate::runtime::scheduling::set_batch_policy;
@@ -98,6 +99,9 @@ impl Port {
             + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
         let count = self.connections.count();
+        if memory::is_exhausted() {
+            trim_heap();
+        }
         // Clients on this machine may take more, so that an operator can still connect.
         let is_spared = address.is_loopback() && !memory::is_overdrawn();
         let lacks_memory =

@@ -68,7 +68,7 @@ pub(crate) enum Claim {
     Index,
     /// Connections, their state, and buffers that only make them faster. They leave half of the margin.
     Client,
-    /// A request while it arrives. This claim and the next four leave a quarter of the margin, the *reserve*.
+    /// The oldest request that is arriving. This claim and the next four leave a quarter of the margin, the *reserve*.
     Input,
     /// A forwarded batch, with the replies for which the leader has credit.
     Credit,

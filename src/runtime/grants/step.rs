@@ -36,7 +36,7 @@ impl Step {
     #[inline]
     pub(crate) fn begin() -> Step {
         if DEPTH.replace(DEPTH.get() + 1) == 0 {
-            HAS_GIVEN_UP.set(false);
+            regain_patience();
             pause();
         }
         Step(PhantomData)
@@ -94,7 +94,12 @@ pub(crate) fn patience(timeout: Duration) -> Duration {
     if HAS_GIVEN_UP.get() { Duration::ZERO } else { timeout }
 }
 
-/// Ends the [`patience`] until the next outermost [`Step`].
+#[inline]
+pub(crate) fn regain_patience() {
+    HAS_GIVEN_UP.set(false);
+}
+
+/// Ends the [`patience`] until the next requests begin.
 pub(crate) fn give_up() -> NoMemory {
     HAS_GIVEN_UP.set(true);
     NoMemory

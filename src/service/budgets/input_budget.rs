@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::Thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Buffers up to this size are not charged to the budget.
 pub(crate) const FREE_BYTES: usize = 64 << 10;
@@ -33,8 +33,21 @@ struct Frames {
     /// The incomplete frames that have asked for memory, oldest first.
     incomplete: BTreeSet<FrameId>,
     waiting: BTreeMap<FrameId, WaitingFrame>,
+    /// The frames that wait to become the oldest.
+    awaiting_turn: BTreeMap<FrameId, Thread>,
     /// Set when the port stops. Nothing waits afterwards.
     closed: bool,
+}
+
+impl Frames {
+    fn enter(&mut self, id: &mut Option<FrameId>) -> FrameId {
+        if id.is_none() {
+            self.newest += 1;
+        }
+        let frame = *id.get_or_insert(self.newest);
+        self.incomplete.insert(frame);
+        frame
+    }
 }
 
 #[derive(Debug)]
@@ -87,11 +100,7 @@ impl InputBudget {
     /// [`InputBudget::complete`].
     pub(crate) fn grow(&self, id: &mut Option<FrameId>, held: usize, wanted: usize, deadline: Instant) -> bool {
         let mut frames = self.frames.lock();
-        if id.is_none() {
-            frames.newest += 1;
-        }
-        let frame = *id.get_or_insert(frames.newest);
-        frames.incomplete.insert(frame);
+        let frame = frames.enter(id);
         frames.waiting.insert(frame, WaitingFrame { held, wanted, thread: std::thread::current() });
         self.serve(&mut frames);
         while frames.waiting.contains_key(&frame) {
@@ -110,10 +119,28 @@ impl InputBudget {
         true
     }
 
+    /// Returns true if the frame is the oldest, or the port stops. Otherwise sleeps until that may have changed, at
+    /// most for `pause`. Assigns `id` as [`InputBudget::grow`] does.
+    pub(crate) fn await_turn(&self, id: &mut Option<FrameId>, pause: Duration) -> bool {
+        let mut frames = self.frames.lock();
+        let frame = frames.enter(id);
+        if frames.closed || frames.incomplete.first() == Some(&frame) {
+            return true;
+        }
+        frames.awaiting_turn.insert(frame, std::thread::current());
+        drop(frames);
+        std::thread::park_timeout(pause);
+        self.frames.lock().awaiting_turn.remove(&frame);
+        false
+    }
+
     /// Marks a frame as complete. Also called when its connection closes.
     pub(crate) fn complete(&self, frame: FrameId) {
         let mut frames = self.frames.lock();
         frames.incomplete.remove(&frame);
+        if let Some(thread) = frames.incomplete.first().and_then(|oldest| frames.awaiting_turn.get(oldest)) {
+            thread.unpark();
+        }
         self.serve(&mut frames);
     }
 

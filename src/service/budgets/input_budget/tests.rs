@@ -1,6 +1,5 @@
 use super::*;
 use std::sync::Arc;
-use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const NEVER: Duration = Duration::from_secs(86_400);
@@ -83,4 +82,14 @@ fn closing_ends_all_waits() {
     budget.close();
     assert_eq!(finished.recv_timeout(TIMEOUT), Ok(false));
     assert!(!budget.grow(&mut None, 0, 20, began + NEVER), "a later frame does not wait");
+}
+
+#[test]
+fn frames_get_their_turns_in_order() {
+    let budget = InputBudget::new(100);
+    let (mut first, mut second) = (None, None);
+    assert!(budget.await_turn(&mut first, NEVER));
+    assert!(!budget.await_turn(&mut second, Duration::ZERO));
+    budget.complete(first.expect("it has an id"));
+    assert!(budget.await_turn(&mut second, NEVER));
 }
