@@ -8,7 +8,9 @@ use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::ClockSample;
 use crate::service::cluster::clock::PublishedTime;
-use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
+use crate::service::limits::{
+    BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX, entry_bytes_max, has_room_for_value,
+};
 use crate::service::replies::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
@@ -148,6 +150,8 @@ impl WriteSize {
     pub(crate) fn check_at_level(&self, level: u32) -> Result<(), Stop> {
         if Feature::LargeEntries.is_available_at(level) {
             if self.record_bytes <= entry_bytes_max() { Ok(()) } else { Err(entry_too_large()) }
+        } else if !has_room_for_value(self.longest_change) {
+            Err(entry_too_large())
         } else if Feature::BulkRecords.is_available_at(level) {
             self.check_bulk()
         } else {

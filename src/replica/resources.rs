@@ -23,6 +23,8 @@ pub(crate) struct VoterResources {
     pub(crate) file_bytes: u64,
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) free_memory: Option<u64>,
+    /// Whether its keys leave room to read its largest record, as from 0.5.0 on.
+    pub(crate) keeps_room_for_records: bool,
     pub(crate) index_capacity: Option<u64>,
     pub(crate) index_stop: Option<u64>,
 }
@@ -56,8 +58,13 @@ impl ClusterResources {
         self.recent_peers().filter_map(|peer| peer.memory_bytes).min()
     }
 
-    pub(crate) fn peers_free_memory(&self) -> Vec<Option<u64>> {
-        self.recent_peers().map(|peer| peer.free_memory).collect()
+    /// The least free memory among the other voters.
+    pub(crate) fn peers_free_memory(&self) -> Option<u64> {
+        self.recent_peers().filter_map(|peer| peer.free_memory).min()
+    }
+
+    pub(crate) fn peers_keep_room_for_records(&self) -> bool {
+        self.recent_peers().all(|peer| peer.keeps_room_for_records)
     }
 
     /// The size of the index that each of the other voters can hold.

@@ -55,7 +55,9 @@ pub(super) fn start(
                 usual_margin: memory::plan().margin() as i64,
             });
             shared.surroundings.update(|surroundings| {
-                surroundings.own_index_capacity = Some(bounds.capacity);
+                // A leader of 0.4.0 obeys only the capacity.
+                let stop = if surroundings.eviction_rules.is_none() { bounds.stop.max(index as u64) } else { u64::MAX };
+                surroundings.own_index_capacity = Some(bounds.capacity.min(stop));
                 surroundings.own_index_stop = Some(bounds.stop);
             });
             let in_use = size - margin - free;
@@ -113,8 +115,8 @@ struct Sample {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct IndexBounds {
     capacity: u64,
-    /// The size at which only the reserve is left. It must not lower the capacity, or a leader of 0.4.0 would empty the
-    /// cache.
+    /// The size at which only the reserve is left. With eviction it must not lower the capacity, or a leader of 0.4.0
+    /// would empty the cache.
     stop: u64,
 }
 
@@ -133,7 +135,8 @@ impl RecentMax {
 /// Estimates how large the index may become.
 #[derive(Default)]
 struct CapacityEstimator {
-    /// The operator has set `--max-index-bytes`, so new keys may take half of the margin.
+    /// The operator has set `--max-index-bytes`, so new keys may take three eighths of the margin. Half of it would
+    /// leave nothing for new connections.
     has_explicit_ceiling: bool,
     capacity: RecentMax,
     stop: RecentMax,
@@ -146,8 +149,11 @@ impl CapacityEstimator {
     fn sample(&mut self, sample: Sample) -> IndexBounds {
         let Sample { index, free, reusable, history_to_come, usual_margin: margin } = sample;
         // The gaps in the heap may be too small for the index, so they stand in for at most half of the margin or reserve.
-        let from_margin = if self.has_explicit_ceiling { margin / 2 } else { reusable.min(margin / 2) };
-        let reserve = margin / 4 - reusable.min(margin / 8);
+        let from_margin = reusable.min(margin / 2).max(if self.has_explicit_ceiling { margin / 8 * 3 } else { 0 });
+        // Workers may take the index a twentieth beyond its limit, and must leave room for replication.
+        let for_workers = (margin / 8 + index / 20).min(margin / 8 * 7);
+        let reserve = (margin / 4 - reusable.min(margin / 8)).max(for_workers);
+        let from_margin = from_margin.min(margin / 8 * 7 - reserve);
         let room = free + from_margin - history_to_come;
         let estimate = self.capacity.sample(index + room);
         let stop = self.stop.sample(index + free + margin - reserve);

@@ -19,6 +19,7 @@ use crate::raft::NodeId;
 use crate::replica::headroom::DiskSpace;
 use crate::replica::resources::{ClusterResources, DiskRoom, VoterResources};
 use crate::replica::surroundings::PublishedSurroundings;
+use crate::runtime::memory_plan::MemoryPlan;
 use crate::runtime::threads::spawn;
 use crate::runtime::{memory, notify};
 use crate::server::stats_sampler::StatsSampler;
@@ -198,10 +199,11 @@ impl Vitals {
         let position = self.status.position.latest();
         for voter in position.members().iter().filter(|member| member.role == Role::Voter) {
             if voter.number == peers.own() {
-                cluster.own = Some(resources_in(&self.stats, &self.extras, Duration::ZERO));
+                cluster.own = Some(resources_in(&self.stats, &self.extras, self.stats.index_bytes, Duration::ZERO));
             } else {
                 let heard = peers.stats_of(voter.number);
-                let resources = heard.map(|heard| resources_in(&heard.stats, &heard.extras, heard.at.elapsed()));
+                let resources = heard
+                    .map(|heard| resources_in(&heard.stats, &heard.extras, self.stats.index_bytes, heard.at.elapsed()));
                 cluster.peers.push(resources.unwrap_or_default());
             }
         }
@@ -211,7 +213,10 @@ impl Vitals {
     fn publish_resources(&self) {
         let Some(member) = self.status.member.get() else { return };
         let cluster = self.cluster_resources(&member.peers);
-        memory::records::set_peers_free(&cluster.peers_free_memory());
+        memory::records::set_peers(
+            cluster.peers_free_memory().unwrap_or(u64::MAX),
+            cluster.peers_keep_room_for_records(),
+        );
         memory::set_peers_size(cluster.peers_memory_bytes().unwrap_or(u64::MAX));
         self.surroundings.update(|surroundings| {
             surroundings.majority_disk = cluster.majority_disk();
@@ -272,14 +277,21 @@ impl Vitals {
     }
 }
 
-fn resources_in(stats: &NodeStats, extras: &StatsExtras, age: Duration) -> VoterResources {
+fn resources_in(stats: &NodeStats, extras: &StatsExtras, own_index_bytes: u64, age: Duration) -> VoterResources {
+    // Release 0.4.0 reports only a capacity. Its index also counts the holes that deleted keys have left.
+    let holes = if extras.index_stop.is_none() { stats.index_bytes.saturating_sub(own_index_bytes) } else { 0 };
+    let index_capacity = extras.index_capacity.map(|bytes| bytes.saturating_sub(holes));
+    let margin = extras.memory_bytes.map_or(0, |bytes| MemoryPlan::of(bytes).margin());
+    let estimated_free =
+        extras.index_capacity.map(|bytes| bytes.saturating_sub(stats.index_bytes).saturating_add(margin / 2));
     VoterResources {
         age,
         disk: DiskSpace::measured(stats.free_bytes, stats.size_bytes),
         file_bytes: stats.disk_bytes,
         memory_bytes: extras.memory_bytes,
-        free_memory: extras.free_memory,
-        index_capacity: extras.index_capacity,
-        index_stop: extras.index_stop,
+        free_memory: extras.free_memory.or(estimated_free),
+        keeps_room_for_records: extras.free_memory.is_some(),
+        index_capacity,
+        index_stop: extras.index_stop.or(index_capacity),
     }
 }

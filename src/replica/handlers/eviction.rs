@@ -46,11 +46,14 @@ impl<C: Clone> Replica<C> {
 
     /// Whether the index may stay at its limit without harm, because each write replaces cache entries.
     pub(crate) fn is_cache_at_capacity(&self) -> bool {
-        let index = self.measured_index();
-        self.surroundings.eviction_rules.is_some()
-            && index.capacity < self.limits.index_bytes
-            && !index.is_stopped()
-            && !self.is_cache_crowded_out()
+        let makes_room = || {
+            !self.is_cache_crowded_out()
+                && !self.evictor.search.is_exhausted
+                && self.now < self.evictor.progress_at + STALL_MS_MAX
+                && (!self.measured_index().is_stopped() || self.excess_data().is_some())
+        };
+        // Only the leader knows whether eviction keeps up.
+        self.surroundings.eviction_rules.is_some() && (!self.node.is_leader() || makes_room())
     }
 
     /// Whether this leader has lately had to evict every key that it may.

@@ -15,7 +15,7 @@ static PERIOD: AtomicI64 = AtomicI64::new(0);
 static MOST_FREE: AtomicU64 = AtomicU64::new(0);
 static MOST_FREE_BEFORE: AtomicU64 = AtomicU64::new(0);
 static PEERS_FREE: AtomicU64 = AtomicU64::new(u64::MAX);
-static HAVE_ALL_REPORTED: AtomicBool = AtomicBool::new(true);
+static PEERS_KEEP_ROOM: AtomicBool = AtomicBool::new(true);
 
 /// Notes the length of a record on this node's disk.
 #[inline]
@@ -47,10 +47,10 @@ pub(crate) fn lasting_free() -> u64 {
     MOST_FREE.load(Relaxed).max(MOST_FREE_BEFORE.load(Relaxed))
 }
 
-/// Takes the [`lasting_free`] of each other voter. Releases up to 0.4.0 report none.
-pub(crate) fn set_peers_free(reports: &[Option<u64>]) {
-    PEERS_FREE.store(reports.iter().flatten().copied().min().unwrap_or(u64::MAX), Relaxed);
-    HAVE_ALL_REPORTED.store(!reports.contains(&None), Relaxed);
+/// Takes the least [`lasting_free`] of the other voters, and whether all of them follow the rule of this module.
+pub(crate) fn set_peers(free_bytes: u64, keep_room: bool) {
+    PEERS_FREE.store(free_bytes, Relaxed);
+    PEERS_KEEP_ROOM.store(keep_room, Relaxed);
 }
 
 /// Returns the length of the largest record for which no voter is known to lack room.
@@ -58,7 +58,7 @@ pub(crate) fn reported_room() -> u64 {
     lasting_free().min(PEERS_FREE.load(Relaxed)) / COPIES
 }
 
-/// Returns the length of the largest record for which all voters are known to have room.
+/// Returns the length of the largest record for which all voters have room, and will keep it.
 pub(crate) fn room() -> u64 {
-    if HAVE_ALL_REPORTED.load(Relaxed) { reported_room() } else { 0 }
+    if PEERS_KEEP_ROOM.load(Relaxed) { reported_room() } else { 0 }
 }

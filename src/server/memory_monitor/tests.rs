@@ -60,9 +60,11 @@ fn a_node_in_its_reserve_keeps_its_capacity() {
 
 #[test]
 fn an_explicit_ceiling_and_gaps_in_the_heap_together_give_half_of_the_margin() {
-    for (has_explicit_ceiling, reusable, stop) in [(true, 0, 148), (true, 99, 156), (false, 99, 156)] {
+    for (has_explicit_ceiling, reusable, capacity, stop) in
+        [(true, 0, 124, 148), (true, 99, 132, 151), (false, 99, 132, 151)]
+    {
         let mut estimator = CapacityEstimator { has_explicit_ceiling, ..CapacityEstimator::default() };
-        assert_eq!(estimator.sample(Sample { reusable, ..state(100, 0) }), IndexBounds { capacity: 132, stop });
+        assert_eq!(estimator.sample(Sample { reusable, ..state(100, 0) }), IndexBounds { capacity, stop });
     }
 }
 
