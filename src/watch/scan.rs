@@ -1,5 +1,6 @@
 //! Finds the next events of a watch in the history, in whole revisions. The cursors of both watch protocols use it.
 
+use crate::runtime::grants::step::poll_cover;
 use crate::service::budgets::memory::Reservation;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::KeyRange;
@@ -9,6 +10,7 @@ use std::ops::ControlFlow;
 
 /// Only one scan at a time collects more events of a revision, because their memory is reserved only at its end.
 pub(super) const UNRESERVED_EVENTS_MAX: usize = 256;
+const SHORT_KEY_BYTES: usize = 256;
 
 /// An event, or a key of a state, whose values are not copied yet.
 pub(crate) struct Found {
@@ -105,6 +107,11 @@ impl HistoryScan<'_> {
             let event = Found { key: key.into(), revision, value, previous };
             found.bytes += bytes_of(&event);
             found.events.push(event);
+            // Few long keys take more than the events that need no reservation.
+            if key.len() > SHORT_KEY_BYTES && !poll_cover(key.len()) {
+                lacks_memory = true;
+                return ControlFlow::Break(());
+            }
             if found.bytes <= self.bytes_max {
                 return ControlFlow::Continue(());
             }

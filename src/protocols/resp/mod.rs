@@ -161,7 +161,8 @@ impl Resp {
             call.args.cover_copy(&context.shared.limits).map_err(Stop::Abort)?;
             return Ok(Action::Done(queue.push(QueuedCommand::Call(call.to_static()))?));
         }
-        if command.has(flags::BLOCKS) {
+        // Both keep copies of the keys.
+        if command.has(flags::BLOCKS) || self.state.tracking.is_some() {
             step::cover(Claim::Request, 2 * call.args.working_memory(), context.shared.limits.longer_timeout())?;
         }
         if command.has(flags::BLOCKS)

@@ -12,7 +12,7 @@ pub(super) fn cover(name: &str, args: &Args<'_>, limits: &Limits) -> Result<(), 
     let is_long_report = match name {
         "command" | "slowlog" => true,
         "client" => args.is(1, "LIST"),
-        "apexkv" => args.is(1, "LEASED"),
+        "apexkv" => args.is(1, "LEASED") || args.is(1, "USAGE"),
         _ => false,
     };
     let report_bytes = if is_long_report { READ_STEP_BYTES } else { 0 };

@@ -19,6 +19,7 @@ use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::keyspace::txn::{CommandResult, Stop};
 use crate::protocols::resp::session_memory;
 use crate::protocols::resp::state::{LocalCommand, MultiQueue, MultiState, RespState};
+use crate::runtime::grants::audit;
 use crate::service::fault::Fault;
 use crate::service::limits::{WATCHED_BYTES_MAX, WATCHED_KEYS_MAX};
 use crate::service::replies::reply::{PENDING_VERSION, Reply};
@@ -144,6 +145,8 @@ pub(super) fn run_watch(
     client: &mut ConnectedClient,
     call: Call<'static>,
 ) -> Result<(), Closed> {
+    // The keys were reserved when the command was decoded.
+    audit::extend(call.args.working_memory());
     let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
     let database = call.args.database;
     let principal = client.session.caller.principal();

@@ -277,7 +277,8 @@ impl<'a> Scanner<'a> {
         loop {
             self.check_deadline()?;
             page_keys = page_keys.min(PAGE_KEYS).min(self.keys_left).max(1);
-            let (page, end) = reader.peek(&self.values.store, range, page_keys, PAGE_BYTES, true)?;
+            let page_bytes = if self.is_brief { BRIEF_BYTES_MAX } else { PAGE_BYTES };
+            let (page, end) = reader.peek(&self.values.store, range, page_keys, page_bytes, true)?;
             let keys = if page.more { page_keys } else { page.entries.len() };
             let undo_bytes = reader.bytes();
             self.spend(keys, page.entries.iter().map(|(key, _)| key.len()).sum())?;

@@ -26,7 +26,8 @@ pub(super) fn cover_decoding(length: usize, encoding: Encoding, method: Method, 
         return true;
     }
     let items = if method == Method::Txn { items_max(method, limits).min(length / 2) } else { 0 };
-    let copies = if encoding == Encoding::Json { 3 } else { 2 };
+    // A transaction copies its keys once more, to compare them.
+    let copies = 2 + usize::from(encoding == Encoding::Json) + usize::from(method == Method::Txn);
     step::poll_cover(copies * length + method.recipe_bytes(length) + items * ITEM_BYTES)
 }
 
