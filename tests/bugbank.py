@@ -4,7 +4,7 @@
 Exits with 1 if a bug is missed, or does not fit the code. tests/bugs/README.md tells more.
 
 environment:
-  SUITES    the suites to try, in this order (scripts random units clients model simulation cluster)
+  SUITES    the suites to try, in this order (scripts random units clients memory model simulation cluster)
   EVERY     if 1, all suites are tried for each bug, not only until one catches it
   CHECK     if 0, the test that catches a bug is not run without it
   SLOWNESS  how many times as long a suite may take, for a machine that has other work too

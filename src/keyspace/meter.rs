@@ -137,7 +137,7 @@ impl Meter {
     pub(crate) fn memory_left(&self) -> usize {
         let total = self.held + self.working;
         // The allocator's overhead shows only in the next measurement.
-        let free = run::available().saturating_sub(total - self.heap) / 4 * 3;
+        let free = run::available().saturating_sub(run::room_beside(total, total - self.heap)) / 4 * 3;
         let affordable = (total + free).max(COMMAND_BYTES_MIN);
         self.reach.set((affordable < self.memory_limit).then(|| self.memory.reach()));
         affordable.min(self.memory_limit).saturating_sub(total)

@@ -183,6 +183,12 @@ pub(crate) fn ulimit() -> u64 {
     plan().ulimit
 }
 
+/// Whether `ulimit` is the tightest limit. It also counts the freed parts of the heap.
+pub(crate) fn counts_freed_heap() -> bool {
+    let plan = plan();
+    plan.ulimit <= plan.physical
+}
+
 /// Returns the least [`size`] of this node and the voters. Entries must fit all of them.
 pub(crate) fn smallest_size() -> u64 {
     size().min(PEERS_SIZE.load(Relaxed))

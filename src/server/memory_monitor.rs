@@ -90,7 +90,7 @@ impl Trimmer {
         if self.last.elapsed() >= pause {
             self.last = Instant::now();
             release_free_memory();
-            if memory::size() == memory::ulimit() {
+            if memory::counts_freed_heap() {
                 self.reusable = free_heap_bytes().into();
                 self.index = index;
             }

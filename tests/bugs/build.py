@@ -61,8 +61,8 @@ class Copy:
     def build_tests(self, targets: set[str]) -> dict[str, Path]:
         """Builds test programs. A target is `lib`, or the name of an integration test."""
         flags = ["--lib" if target == "lib" else f"--test={target}" for target in sorted(targets)]
-        if "cluster" in targets:
-            # Its tests run the archiver.
+        if targets & {"cluster", "memory"}:
+            # Their tests run the client.
             self.cargo("build", "--workspace", "--bin=apexkv-client")
         programs = {}
         for line in self.cargo("test", "--package=apexkv", "--no-run", "--message-format=json-render-diagnostics", *flags).splitlines():

@@ -30,6 +30,7 @@ SUITES = {
     "random": Suite("raft", ("--skip", "scripts"), 90, seeds=2000),
     "units": Suite("lib", ("--skip", "simulation::"), 180),
     "clients": Suite("client_port", (), 90),
+    "memory": Suite("memory", (), 300),
     "model": Suite("model", (), 400),
     "simulation": Suite("lib", ("simulation::",), 400),
     "cluster": Suite("cluster", (), 400),

@@ -35,7 +35,8 @@ use crate::protocols::native::export::OpenExport;
 use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
 use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::runtime::crash;
-use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
+use crate::runtime::grants::account::LASTING_SHORTAGE;
+use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
 use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
@@ -100,8 +101,9 @@ impl Native {
             return Ok(Flow::Continue);
         }
         let part_bytes = if self.backup.is_some() || self.export.is_some() { READ_STEP_BYTES } else { 0 };
+        let _step = Step::begin();
         // Ignore errors: a node has few backups and exports, and a refusal would end one.
-        let _grant = Grant::take(Claim::Buffer, part_bytes, LASTING_SHORTAGE);
+        let _ = step::cover(Claim::Buffer, part_bytes, LASTING_SHORTAGE);
         let reply = match local {
             LocalRequest::Member(order) => admin::member(client.node(), order),
             LocalRequest::Export(request) => export::run(&mut self.export, client, request, timeout_ms)?,

@@ -162,7 +162,7 @@ impl Resp {
             return Ok(Action::Done(queue.push(QueuedCommand::Call(call.to_static()))?));
         }
         // Both keep copies of the keys.
-        if command.has(flags::BLOCKS) || self.state.tracking.is_some() {
+        if command.has(flags::BLOCKS) || (self.state.tracking.is_some() && !command.has(flags::BLIND)) {
             step::cover(Claim::Request, 2 * call.args.working_memory(), context.shared.limits.longer_timeout())?;
         }
         if command.has(flags::BLOCKS)
