@@ -4,7 +4,7 @@
 //! can be unknown.
 
 use super::batch::{Batch, Part, Write};
-use super::record::{Bytes, Contents, Element, Origin, Record, quote};
+use super::record::{Bytes, Contents, Element, Origin, RELEASED_ENTRIES, Record, quote};
 use super::sink::Sink;
 use super::stop::Stop;
 use super::target::{Outcome, Target};
@@ -50,6 +50,7 @@ pub(super) struct Loader<'a> {
     in_flight: Batch,
     /// The offset of the next part of the current collection, unless it is being skipped.
     offset: Option<u64>,
+    has_warned_of_released: bool,
 }
 
 impl<'a> Loader<'a> {
@@ -61,6 +62,7 @@ impl<'a> Loader<'a> {
             next: Batch::default(),
             in_flight: Batch::default(),
             offset: None,
+            has_warned_of_released: false,
         }
     }
 
@@ -110,6 +112,10 @@ impl<'a> Loader<'a> {
                 if self.target.level < FIELD_TTLS_LEVEL && elements.iter().any(is_ttl) {
                     elements.retain(|element| !is_ttl(element));
                     self.drop_field_ttls("they need feature level 4; run `apexkv-client upgrade`, and copy again");
+                }
+                if !self.has_warned_of_released && elements.iter().any(Element::is_released) {
+                    self.has_warned_of_released = true;
+                    self.warn(&format!("{RELEASED_ENTRIES}, as in the {}", quote(database, &key)));
                 }
                 let part = Part { is_first, is_last, offset: 0 };
                 if !part.is_whole() {

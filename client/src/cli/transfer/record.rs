@@ -9,6 +9,10 @@ pub(super) const DATABASES: u8 = 16;
 /// A message quotes this many bytes of a key.
 const QUOTED_BYTES: usize = 100;
 
+/// What a copy makes of the entries for which [`Element::is_released`] holds.
+pub(super) const RELEASED_ENTRIES: &str = "consumer groups differ: entries that XNACK has released now belong to a consumer \
+    with an empty name, from which they can be claimed at once";
+
 pub(super) type Bytes = Vec<u8>;
 
 /// A key, or a part of a collection. The parts of a key follow each other.
@@ -98,6 +102,11 @@ pub(super) enum Element {
 }
 
 impl Element {
+    /// Whether this is a pending entry that XNACK has taken from its consumer.
+    pub(super) fn is_released(&self) -> bool {
+        matches!(self, Element::Pending { consumer, delivered_at_ms: Some(0), .. } if consumer.is_empty())
+    }
+
     /// Returns the total length of its strings.
     pub(super) fn bytes(&self) -> usize {
         match self {

@@ -2,7 +2,7 @@
 
 use super::server::{Server, ttl};
 use crate::cli::transfer::record::Element;
-use crate::cli::transfer::resp::encode;
+use crate::cli::transfer::resp::{Reply, encode};
 use crate::cli::transfer::stop::Stop;
 
 /// A key, and some or all of its fields.
@@ -12,7 +12,8 @@ fn names(elements: &[Element]) -> impl Iterator<Item = &[u8]> {
     elements.iter().filter_map(|element| if let Element::Pair(name, _) = element { Some(&name[..]) } else { None })
 }
 
-/// Appends the TTLs to the fields, in one round trip. Returns the error with which the server has refused that, if any.
+/// Appends the TTLs to the fields, in one round trip, and drops the fields that have vanished since they were read.
+/// Returns the error with which the server has refused that, if any.
 pub(super) fn append(server: &mut Server<'_>, mut pieces: Vec<HashPiece<'_>>) -> Result<Option<String>, Stop> {
     pieces.retain(|(_, fields)| !fields.is_empty());
     if pieces.is_empty() || !server.serves_field_ttls {
@@ -32,16 +33,24 @@ pub(super) fn append(server: &mut Server<'_>, mut pieces: Vec<HashPiece<'_>>) ->
         match reply.error() {
             Some(error) if error.contains("unknown command") => server.serves_field_ttls = false,
             Some(error) if !error.starts_with("WRONGTYPE") => refusal = Some(error.to_owned()),
-            _ => {}
+            _ => apply(fields, reply),
         }
-        let mut ttls = Vec::new();
-        for (name, time) in names(fields).zip(reply.array().unwrap_or_default()) {
-            // A field that has just expired must not stay for ever.
-            if let Some(ttl_ms) = ttl(&time).unwrap_or(Some(1)) {
-                ttls.push(Element::FieldTtl(name.to_vec(), ttl_ms));
-            }
-        }
-        fields.append(&mut ttls);
     }
     Ok(refusal)
 }
+
+/// Applies the reply to HPTTL. That reply has no times if the key is no longer a hash.
+fn apply(fields: &mut Vec<Element>, reply: Reply) {
+    let mut ttls = Vec::new();
+    for (field, time) in std::mem::take(fields).into_iter().zip(reply.array().unwrap_or_default()) {
+        let Some(ttl_ms) = ttl(&time) else { continue };
+        if let (Element::Pair(name, _), Some(ttl_ms)) = (&field, ttl_ms) {
+            ttls.push(Element::FieldTtl(name.clone(), ttl_ms));
+        }
+        fields.push(field);
+    }
+    fields.append(&mut ttls);
+}
+
+#[cfg(test)]
+mod tests;

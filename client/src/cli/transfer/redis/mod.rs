@@ -194,7 +194,11 @@ impl Copier<'_, '_> {
         }
         self.append_field_ttls(hashes.iter_mut().map(|(key, fields, _)| (&key[..], fields)).collect())?;
         for (key, elements, ttl_ms) in hashes {
-            self.store_hash(&key, elements, ttl_ms)?;
+            if elements.is_empty() {
+                others.push(SizedKey { name: key, ..SizedKey::default() });
+            } else {
+                self.store_hash(&key, elements, ttl_ms)?;
+            }
         }
         Ok(())
     }

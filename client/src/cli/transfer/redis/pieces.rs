@@ -255,7 +255,8 @@ fn pending(group: &[u8], reply: Reply) -> Option<Vec<Element>> {
             group: group.to_vec(),
             id: id(&entry_id)?,
             consumer: consumer.bytes()?,
-            delivered_at_ms: idle_ms.int().map(|idle_ms| now_ms.saturating_sub(idle_ms)),
+            // After XNACK the idle time is -1, and any consumer may claim the entry at once.
+            delivered_at_ms: idle_ms.int().map(|idle_ms| if idle_ms < 0 { 0 } else { now_ms.saturating_sub(idle_ms) }),
             deliveries: deliveries.int(),
         })
     };
