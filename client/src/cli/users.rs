@@ -53,7 +53,8 @@ enum UserCommand {
     /// Create or update the users that a directory describes; safe to repeat
     ///
     /// DIR/NAME/password holds the secret of the user NAME. DIR/NAME/grants has one permission per line: read:PREFIX,
-    /// write:PREFIX, read-write:PREFIX, backup or admin. The user loses all other permissions.
+    /// write:PREFIX, read-write:PREFIX, backup or admin. The whole rest of a line is the prefix, including any blanks.
+    /// The user loses all other permissions.
     ///
     /// After a secret has changed, the previous secret stays valid until the next change, or until
     /// `user secret NAME --only`. Disabled users stay disabled, and users that DIR lacks are left alone.

@@ -3,7 +3,7 @@
 use super::record::{add_grant, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
-use crate::cli::output::Output;
+use crate::cli::output::{Output, shorten, warn};
 use apexkv_client::user::{ROOT, SECRETS_MAX, User, UserEntry, check_name, read_secret};
 use apexkv_client::{Client, Error, input};
 use serde_json::json;
@@ -66,13 +66,37 @@ fn read_user(folder: &Path) -> Result<User, String> {
     let bytes = fs::read(&grants).map_err(|error| invalid(error.to_string()))?;
     let text = input::decode(&bytes).map_err(invalid)?;
     let mut user = User { secrets: vec![secret], ..User::default() };
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in (1..).zip(text.lines().flat_map(split_at_cr)) {
         add_line(&mut user, line).map_err(|reason| invalid(format!("line {number}: {reason}")))?;
+        if let Some(warning) = stray_text_warning(line) {
+            warn(&format!("{}: line {number}: {warning}", grants.display()));
+        }
     }
     if User::decode(&user.encode()).is_none() {
         return Err(invalid("too many permissions for one user; grant shorter prefixes".to_owned()));
     }
     Ok(user)
+}
+
+/// Takes each CR for the end of a line, if all those lines are valid.
+fn split_at_cr(line: &str) -> Vec<&str> {
+    let is_valid = |part: &str| matches!(part.trim(), "" | "admin") || parse_permission(part).is_ok();
+    if line.split('\r').all(is_valid) { line.split('\r').collect() } else { vec![line] }
+}
+
+/// Returns a warning if a prefix seems to include a blank, a comment, quotes or a further permission by mistake.
+fn stray_text_warning(line: &str) -> Option<String> {
+    let (_, prefix) = line.split_once(':')?;
+    let is_invisible = |ch: char| ch.is_whitespace() || ch.is_control() || matches!(ch, '\u{200b}' | '\u{feff}');
+    let is_list = prefix.split([',', ';']).skip(1).any(|rest| rest.is_empty() || parse_permission(rest).is_ok());
+    if !prefix.contains(is_invisible) && !prefix.starts_with(['"', '\'']) && !is_list {
+        return None;
+    }
+    Some(format!(
+        "this permission covers only the keys that begin with {:?}. If that is not meant, give each permission a line \
+         of its own, without blanks, quotes or a comment",
+        shorten(prefix)
+    ))
 }
 
 /// Adds the permission of one line. An unknown line is not quoted in the error, because it may be a misplaced secret.
