@@ -12,7 +12,7 @@
 //! | `moving` | the command `move` |
 //! | `loader`, `batch`, `target` | cut records into batches; turn them into commands; send these until they are acknowledged |
 //! | `collection` | reads and prints one collection, for `get` |
-//! | `resp`, `socket` | the Redis protocol; TCP and TLS |
+//! | `resp`, `socket`, `pinning` | the Redis protocol; TCP and TLS; self-signed certificates |
 //! | `stop`, `progress` | why an import ends early; the progress line |
 
 mod arguments;
@@ -29,6 +29,7 @@ mod json;
 mod loader;
 mod moving;
 mod parts;
+mod pinning;
 mod progress;
 mod record;
 mod redis;

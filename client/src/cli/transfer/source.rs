@@ -2,12 +2,14 @@
 //! password.
 
 use super::arguments::LoginArguments;
+use super::pinning::PinningVerifier;
 use super::record::Bytes;
 use super::role::Role;
 use super::socket::{self, ConnectError, Socket, cause, describe};
 use super::stop::Stop;
 use crate::cli::output::warn;
 use apexkv_client::{check_endpoint, input, tls};
+use rustls::client::WebPkiServerVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{CertificateError, ClientConfig, RootCertStore};
@@ -158,7 +160,10 @@ impl Source {
                     format!("give its CA with {}-cacert", self.role.flag())
                 }
                 CertificateError::NotValidForNameContext { .. } => "use one of the names in its certificate".to_owned(),
-                _ => "it needs a valid X.509 v3 certificate that is not itself a CA".to_owned(),
+                _ => format!(
+                    "it needs a valid X.509 v3 certificate; name a self-signed one in {}-cacert",
+                    self.role.flag()
+                ),
             },
             Some(rustls::Error::AlertReceived(_)) => self.client_certificate_remedy(),
             _ => "if it has no TLS, write redis:// or etcd://".to_owned(),
@@ -236,9 +241,11 @@ fn tls_config(arguments: &LoginArguments, product: Product, role: Role) -> Resul
         .or_else(system_cas)
         .ok_or_else(|| format!("this system has no CAs; give {role}'s with {flag}-cacert"))?;
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(&cas)?);
+    let trusted = certificates(&cas)?;
+    roots.add_parsable_certificates(trusted.clone());
+    let roots = Arc::new(roots);
     let builder = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| error.to_string())?.with_root_certificates(roots);
+    let builder = builder.map_err(|error| error.to_string())?.with_root_certificates(Arc::clone(&roots));
     let mut config = match &arguments.from_cert {
         None => builder.with_no_client_auth(),
         Some(path) => {
@@ -257,6 +264,11 @@ fn tls_config(arguments: &LoginArguments, product: Product, role: Role) -> Resul
             builder.with_client_auth_cert(chain, key).map_err(unusable)?
         }
     };
+    if arguments.from_cacert.is_some()
+        && let Ok(standard) = WebPkiServerVerifier::builder_with_provider(roots, tls::provider()).build()
+    {
+        config.dangerous().set_certificate_verifier(Arc::new(PinningVerifier { pinned: trusted, standard }));
+    }
     if product == Product::Etcd {
         config.alpn_protocols = vec![b"h2".to_vec()];
     }
