@@ -9,12 +9,14 @@ use anstyle::{AnsiColor, Style};
 use apexkv_client::Error;
 use apexkv_client::text::escape;
 use clap::ValueEnum;
+use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 /// How often an unanswered question checks for Ctrl-C.
 const INTERRUPT_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
@@ -200,7 +202,41 @@ pub(crate) fn confirm(text: &str) -> Result<(), CliError> {
     }
     let mut line = String::new();
     stdin.read_line(&mut line).map_err(failed)?;
-    if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") { Ok(()) } else { Err(refused("Nothing was changed")) }
+    if is_yes(&line) { Ok(()) } else { Err(refused("Nothing was changed")) }
+}
+
+fn is_yes(line: &str) -> bool {
+    matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES")
+}
+
+/// Like [`confirm`], for a command that scripts run without `--yes`. Returns whether the user has declined.
+///
+/// A script may have a terminal, so silence for `patience` counts as consent. Without a terminal, and in the background,
+/// `text` is a warning.
+pub(crate) fn is_declined(text: &str, patience: Duration, is_interrupted: impl Fn() -> bool) -> io::Result<bool> {
+    let stdin = io::stdin();
+    if !can_ask() || tcgetpgrp(&stdin) != Ok(getpgrp()) {
+        warn(text);
+        return Ok(false);
+    }
+    let has_input = || poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&Timespec::default())) == Ok(1);
+    // Earlier input is no answer: it may be the next line of a script.
+    let mut is_listening = !has_input();
+    let question = if is_listening { "without an answer. Continue? [y/N]" } else { "unless you press Ctrl-C." };
+    write!(io::stderr(), "{text}. The command goes on in {} {question} ", humantime::format_duration(patience))?;
+    let began = Instant::now();
+    while began.elapsed() < patience && !is_interrupted() {
+        if is_listening && has_input() {
+            let mut line = String::new();
+            if stdin.read_line(&mut line)? > 0 {
+                return Ok(!is_yes(&line));
+            }
+            is_listening = false;
+        }
+        std::thread::sleep(Duration::from_nanos(INTERRUPT_POLL_INTERVAL.tv_nsec as u64));
+    }
+    writeln!(io::stderr())?;
+    Ok(false)
 }
 
 /// Writes a warning to standard error, in all formats.

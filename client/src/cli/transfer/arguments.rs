@@ -1,5 +1,6 @@
 //! The flags of `export` and `import`, and those that `move` shares.
 
+use crate::cli::cluster::ConnectionOptions;
 use clap::{Args, ValueHint};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -93,4 +94,20 @@ impl ImportArguments {
     pub(crate) fn reads_standard_input(&self) -> bool {
         self.file.as_deref() == Some(Path::new("-"))
     }
+}
+
+/// Returns the start of a command that reaches the same cluster as the running command.
+pub(super) fn program_and_connection_flags() -> Vec<OsString> {
+    let connection = <ConnectionOptions as clap::Args>::augment_args(clap::Command::new(""));
+    let mut given = std::env::args_os();
+    let mut words = Vec::from_iter(given.next());
+    while let Some(word) = given.next() {
+        let text = word.to_string_lossy();
+        let name = text.strip_prefix("--").and_then(|flag| flag.split('=').next());
+        let Some(flag) = connection.get_arguments().find(|flag| flag.get_long() == name) else { continue };
+        let value = if flag.get_action().takes_values() && !text.contains('=') { given.next() } else { None };
+        words.push(word);
+        words.extend(value);
+    }
+    words
 }

@@ -5,8 +5,8 @@ use super::record::{Bytes, Element, Kind, Origin};
 use super::resp::encode;
 
 /// A batch is sent at this size. The replies to it fit into what a node buffers for a client that is still sending.
-const WRITES_MAX: usize = 8_000;
-const BYTES_MAX: usize = 1 << 20;
+pub(super) const WRITES_MAX: usize = 8_000;
+pub(super) const BYTES_MAX: usize = 1 << 20;
 /// Over a thousand years. HPEXPIRE refuses twice as much.
 const FIELD_TTL_MS_MAX: u64 = 1 << 45;
 /// An empty stream is created by adding and removing a group.

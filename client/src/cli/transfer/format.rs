@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use std::borrow::Cow;
 
 /// The version of the format that this release reads.
-const FORMAT: u64 = 1;
+pub(super) const FORMAT: u64 = 1;
 /// Far more than any object of the format has.
 const FIELDS_MAX: usize = 100;
 const FIELD_TTLS: &str = "field_ttls_ms";

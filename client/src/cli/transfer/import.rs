@@ -1,6 +1,6 @@
 //! The `import` command: joins the input to the cluster, and reports what was stored.
 
-use super::arguments::ImportArguments;
+use super::arguments::{ImportArguments, program_and_connection_flags};
 use super::loader::{Counts, Loader};
 use super::progress::{self, keys};
 use super::role::Role;
@@ -162,17 +162,7 @@ fn open(options: &ConnectionOptions, arguments: &ImportArguments, summary: &mut 
 
 /// Returns a command that imports the same keys into the same cluster, also if this one runs in the shell.
 fn command_without_file(arguments: &ImportArguments) -> Vec<OsString> {
-    let connection = <ConnectionOptions as clap::Args>::augment_args(clap::Command::new(""));
-    let mut given = std::env::args_os();
-    let mut words = Vec::from_iter(given.next());
-    while let Some(word) = given.next() {
-        let text = word.to_string_lossy();
-        let name = text.strip_prefix("--").and_then(|flag| flag.split('=').next());
-        let Some(flag) = connection.get_arguments().find(|flag| flag.get_long() == name) else { continue };
-        let value = if flag.get_action().takes_values() && !text.contains('=') { given.next() } else { None };
-        words.push(word);
-        words.extend(value);
-    }
+    let mut words = program_and_connection_flags();
     words.push("import".into());
     if !arguments.prefix.is_empty() {
         let mut flag = OsString::from("--prefix=");

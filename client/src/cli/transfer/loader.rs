@@ -249,7 +249,7 @@ impl Sink for Loader<'_> {
         Loader::remove(self, database, key)
     }
 
-    fn skip(&mut self, quoted: &str, reason: &str) -> Result<(), Stop> {
+    fn skip(&mut self, _: &[u8], quoted: &str, reason: &str) -> Result<(), Stop> {
         Loader::skip(self, quoted, reason);
         Ok(())
     }

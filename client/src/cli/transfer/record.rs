@@ -55,13 +55,16 @@ pub(super) enum Kind {
 impl Kind {
     /// Returns the type that Redis calls `name`.
     pub(super) fn named(name: &str) -> Option<Kind> {
-        match name {
-            "hash" => Some(Kind::Hash),
-            "list" => Some(Kind::List),
-            "set" => Some(Kind::Set),
-            "zset" => Some(Kind::SortedSet),
-            "stream" => Some(Kind::Stream),
-            _ => None,
+        [Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet, Kind::Stream].into_iter().find(|kind| kind.name() == name)
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Kind::Hash => "hash",
+            Kind::List => "list",
+            Kind::Set => "set",
+            Kind::SortedSet => "zset",
+            Kind::Stream => "stream",
         }
     }
 }

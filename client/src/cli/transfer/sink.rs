@@ -11,7 +11,7 @@ pub(super) trait Sink {
     fn remove(&mut self, database: u8, key: &[u8]) -> Result<(), Stop>;
 
     /// Notes that a key cannot be read. `quoted` comes from [`quote`](super::record::quote).
-    fn skip(&mut self, quoted: &str, reason: &str) -> Result<(), Stop>;
+    fn skip(&mut self, key: &[u8], quoted: &str, reason: &str) -> Result<(), Stop>;
 
     /// Notes that the TTLs of hash fields cannot be read.
     fn skip_field_ttls(&mut self, refusal: Stop) -> Result<(), Stop> {

@@ -21,6 +21,8 @@ use std::time::{Duration, Instant};
 /// A source may be slow without being gone, and a copy that fails starts again.
 const REPLY_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+/// An optional server may be out of reach, and must not hold a cut-over up.
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Where systems keep their CAs: Debian, Red Hat, SUSE, and Alpine and the BSDs.
 const SYSTEM_CAS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -40,6 +42,8 @@ pub(super) struct Source {
     pub(super) role: Role,
     /// Whether the server is a node of the cluster in `--endpoints`, and no URL has named it.
     pub(super) is_cluster: bool,
+    /// Whether the command goes on without this server, and so does not wait for it.
+    pub(super) is_optional: bool,
     pub(super) product: Product,
     /// `host:port`.
     pub(super) address: String,
@@ -121,11 +125,25 @@ impl Source {
             return Err("certificates need TLS: write rediss:// or etcds://".to_owned());
         }
         let tls = if has_tls { Some(Arc::new(tls_config(arguments, product, role)?)) } else { None };
-        Ok(Source { role, is_cluster: false, product, address, user, passwords, database, tls, timeout })
+        Ok(Source {
+            role,
+            is_cluster: false,
+            is_optional: false,
+            product,
+            address,
+            user,
+            passwords,
+            database,
+            tls,
+            timeout,
+        })
     }
 
     /// Waits up to `--timeout` for a server that is starting.
     pub(super) fn connect(&self) -> io::Result<Socket> {
+        if self.is_optional {
+            return socket::connect(&self.address, self.tls.as_ref(), OPTIONAL_TIMEOUT, OPTIONAL_TIMEOUT);
+        }
         let started = Instant::now();
         loop {
             match socket::connect(&self.address, self.tls.as_ref(), self.timeout, self.timeout.max(REPLY_TIMEOUT_MIN)) {

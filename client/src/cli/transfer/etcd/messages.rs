@@ -74,13 +74,15 @@ pub(crate) struct DeleteRangeRequest {
 /// A test for equality.
 #[derive(Message)]
 pub(crate) struct Compare {
-    /// 0 compares the version, and 3 the value.
+    /// 0 compares the version, 2 the `mod_revision`, and 3 the value.
     #[prost(int32, tag = 2)]
     pub(crate) target: i32,
     #[prost(bytes = "vec", tag = 3)]
     pub(crate) key: Vec<u8>,
     #[prost(int64, optional, tag = 4)]
     pub(crate) version: Option<i64>,
+    #[prost(int64, optional, tag = 6)]
+    pub(crate) mod_revision: Option<i64>,
     #[prost(bytes = "vec", optional, tag = 7)]
     pub(crate) value: Option<Vec<u8>>,
 }

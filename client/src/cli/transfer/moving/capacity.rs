@@ -6,7 +6,7 @@ use crate::cli::transfer::record::{Contents, Element, Kind, Record};
 use crate::cli::transfer::redis::info::Info;
 use indicatif::HumanBytes;
 
-const RESERVED_PREFIX: &[u8] = b"\xffapexkv\0";
+pub(super) const RESERVED_PREFIX: &[u8] = b"\xffapexkv\0";
 /// The memory of a key or an element besides its name, and that of a TTL or a lease.
 const INDEX_OVERHEAD: usize = 90;
 const TTL_OVERHEAD: usize = 75;

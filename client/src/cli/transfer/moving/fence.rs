@@ -4,6 +4,10 @@ use super::scope::Scope;
 use super::side::Route;
 use crate::cli::transfer::progress::keys;
 use crate::cli::transfer::stop::Stop;
+use std::collections::BTreeMap;
+
+/// The address of each replica, and whether it is fenced or why not.
+pub(super) type ReplicaFences = BTreeMap<String, Result<(), String>>;
 
 /// Each fence has a connection of its own, and all its methods are safe to repeat.
 pub(super) trait Fence: Send {
@@ -28,8 +32,18 @@ pub(super) trait Fence: Send {
     /// Whether the server refuses to delete an absent key.
     fn holds(&mut self) -> Result<bool, Stop>;
 
-    /// Returns whether the fence was raised.
+    /// Lifts the fence, also on the replicas. Returns whether it was raised anywhere.
     fn lift(&mut self) -> Result<bool, Stop>;
+
+    /// Fences the replicas that would not inherit the fence. They refuse nothing unless they are promoted.
+    fn raise_on_replicas(&mut self) -> Result<ReplicaFences, Stop> {
+        Ok(ReplicaFences::new())
+    }
+
+    /// Lifts the fences that the replicas of an unfenced server may have. Returns whether there was one.
+    fn lift_on_replicas(&mut self) -> Result<bool, Stop> {
+        Ok(false)
+    }
 }
 
 pub(super) fn impossible(obstacle: &str) -> String {

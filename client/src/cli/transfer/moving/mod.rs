@@ -5,13 +5,17 @@
 //! 3. Repeat *rounds*: copy or delete each announced key. A key that changes while it is read is announced again.
 //! 4. To cut over, *fence* the source so that it refuses writes, drain the feed, and make the last round.
 //!
-//! The tool's memory grows only with the number of streams, leases and leased keys, and by up to 64 MiB of changed
-//! names.
+//! The exit code 0 means that the target durably has every acknowledged write, and that whatever the move has replaced
+//! is in a file. Where the tool cannot make sure of that, it ends with a *caveat*.
+//!
+//! The tool's memory grows with the ledger, with the number of streams, leases and leased keys, and by up to 64 MiB of
+//! changed names.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `arguments`, `side`, `scope` | the flags; the cluster or the other server; the keys that move |
-//! | `consent` | decides whether a copy may begin |
+//! | `consent`, `preview` | decide whether a copy may begin; word the questions before it |
+//! | `ledger`, `undo` | the target's keys that this run may change; the file that saves them |
 //! | `copy` | runs the four steps, and says which side is in charge after a failure |
 //! | `mover`, `fence` | what the steps need from a protocol |
 //! | `marker` | the key at the target on which every batch is conditional |
@@ -19,7 +23,7 @@
 //! | `pause` | lifts the fence when the last round takes too long or fails |
 //! | `redis`, `etcd` | the two protocols |
 //! | `findings`, `capacity`, `differences` | the result of `check`; whether the keys fit; the result of `verify` |
-//! | `progress` | the progress bar, and Ctrl-C |
+//! | `progress` | the progress bar, Ctrl-C, questions and caveats |
 
 mod arguments;
 mod capacity;
@@ -30,13 +34,16 @@ mod differences;
 mod etcd;
 mod fence;
 mod findings;
+mod ledger;
 mod marker;
 mod mover;
 mod pause;
+mod preview;
 mod progress;
 mod redis;
 mod scope;
 mod side;
+mod undo;
 
 pub(crate) use arguments::MoveCommand;
 
@@ -139,14 +146,14 @@ fn copy(options: &ConnectionOptions, output: &mut Output, arguments: &CopyArgume
     let fence = open_fence(&route.source, &route.scope.prefix).map_err(copy::not_begun)?;
     let target_fence = open_fence(&route.target, &route.scope.prefix).map_err(copy::not_begun)?;
     let source = GuardedFence::new(fence);
-    copy::Move { arguments, route: &route, mover, source, progress, output }.run(target_fence)?;
+    copy::Move { arguments, route: &route, mover, source, progress, output, recipe: None }.run(target_fence)?;
     Ok(Exit::Success)
 }
 
 fn open_mover(route: &Route, progress: &Progress, may_replace: bool) -> Result<Box<dyn Mover>, Stop> {
     Ok(match route.product {
         Product::Redis => Box::new(redis::RedisMover::open(route, progress, may_replace)?),
-        Product::Etcd => Box::new(etcd::EtcdMover::open(route, progress, may_replace)?),
+        Product::Etcd => Box::new(etcd::EtcdMover::open(route, progress)?),
     })
 }
 

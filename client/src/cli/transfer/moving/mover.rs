@@ -1,6 +1,9 @@
 //! What `move copy` needs from a protocol.
 
+use super::ledger::Ledger;
 use super::marker::{FoundMarker, Marker};
+use super::preview::Replacement;
+use super::undo::Undo;
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::stop::Stop;
 use std::time::Instant;
@@ -43,10 +46,13 @@ pub(super) struct Survey {
     pub(super) target_markers: Vec<FoundMarker>,
     /// What the move does to the target outside the scope.
     pub(super) side_effects: Option<String>,
+    pub(super) is_source_about_to_evict: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RoundKind {
+    /// Like an ordinary round, but a key that was copied recently may rest.
+    Paced,
     /// Copies the keys that were announced so far.
     Ordinary,
     /// Also copies what changes without an announcement, and so takes as long as the last round.
@@ -61,15 +67,36 @@ pub(super) struct Round {
     pub(super) announced: usize,
     /// One announced key that exists at the source. Its change was no expiry, so a writer is at work.
     pub(super) written: Option<String>,
+    /// Whether each such key is a hash with TTLs of fields, whose expiry looks like a write.
+    pub(super) may_be_expiry: bool,
     /// The key with the most bytes.
     pub(super) largest: Option<String>,
     /// Why the target may differ from a source that has stood still.
     pub(super) unfinished: Option<String>,
 }
 
+/// Which replicas of a Redis are asked whether they have been promoted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Inquiry {
+    All,
+    /// While writes are paused, the move waits for no replica that has failed to answer.
+    Reachable,
+}
+
 pub(super) trait Mover {
     /// Only reads. Fails if the move cannot succeed.
     fn survey(&mut self, follows: bool) -> Result<Survey, Stop>;
+
+    /// Returns the databases in which the source has keys, within the scope or not.
+    fn used_databases(&mut self) -> Result<Vec<u32>, Stop>;
+
+    /// Only reads.
+    fn preview(&mut self) -> Result<Replacement, Setback>;
+
+    /// Saves those of the target's keys in the scope that the ledger lacks, and enters them there.
+    fn save_target(&mut self, undo: &mut Undo) -> Result<(), Setback>;
+
+    fn ledger(&self) -> &Ledger;
 
     fn marker(&mut self) -> &mut Marker;
 
@@ -89,4 +116,19 @@ pub(super) trait Mover {
     fn pass(&mut self, follows: bool) -> Result<(), Setback>;
 
     fn round(&mut self, kind: RoundKind) -> Result<Round, Setback>;
+
+    /// Fails if a side has failed over. Returns why the move must not finish yet.
+    fn judge_sides(&mut self, _: Inquiry) -> Result<Option<String>, Stop> {
+        Ok(None)
+    }
+
+    /// Waits until all writes so far would survive a crash or a failover of the target. Returns the caveats.
+    fn make_durable(&mut self) -> Result<Vec<String>, Stop> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the caveats that hold if the move finishes now.
+    fn caveats(&self) -> Vec<String> {
+        Vec::new()
+    }
 }

@@ -1,22 +1,25 @@
-//! The progress bar on standard error, and Ctrl-C.
+//! The progress bar on standard error, Ctrl-C, questions and caveats.
 
 use crate::cli::exit::Exit;
-use crate::cli::output::warn;
+use crate::cli::output::{is_declined, warn};
 use crate::cli::transfer::progress;
 use crate::cli::transfer::stop::Stop;
 use apexkv_client::Cancel;
 use indicatif::{ProgressBar, ProgressStyle};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 #[derive(Clone)]
 pub(super) struct Progress {
     pub(super) bar: ProgressBar,
     cancel: Option<Cancel>,
+    caveats: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Progress {
     pub(super) fn new(cancel: Option<Cancel>) -> Progress {
-        Progress { bar: progress::start(true), cancel }
+        Progress { bar: progress::start(true), cancel, caveats: Arc::default() }
     }
 
     fn show(&self, template: &str, message: String) {
@@ -54,6 +57,24 @@ impl Progress {
             return Err(Stop { exit: Exit::Interrupted, ..Stop::failed("the move was interrupted") });
         }
         Ok(())
+    }
+
+    /// Fails if a user at a terminal declines what `text` describes.
+    pub(super) fn ask(&self, text: &str, patience: Duration) -> Result<(), Stop> {
+        match self.bar.suspend(|| is_declined(text, patience, || self.check_interrupt().is_err())) {
+            Ok(false) => self.check_interrupt(),
+            Ok(true) => Err(Stop::failed("the move was declined")),
+            Err(error) => Err(Stop::failed(format!("cannot ask on the terminal: {error}"))),
+        }
+    }
+
+    /// Notes something that the move cannot make sure of, and reports at its end.
+    pub(super) fn add_caveat(&self, text: impl Into<String>) {
+        self.caveats.lock().unwrap_or_else(PoisonError::into_inner).insert(text.into());
+    }
+
+    pub(super) fn caveats(&self) -> Vec<String> {
+        self.caveats.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 
     pub(super) fn warn(&self, text: &str) {

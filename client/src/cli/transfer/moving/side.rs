@@ -21,13 +21,6 @@ pub(super) struct Route {
     pub(super) scope: Scope,
 }
 
-impl Route {
-    /// Whether all keys move that the protocol shows.
-    pub(super) fn is_whole_server(&self) -> bool {
-        self.scope.prefix.is_empty() && (self.scope.database.is_none() || self.product == Product::Etcd)
-    }
-}
-
 #[derive(Clone)]
 enum Place {
     Cluster { options: ConnectionOptions, id: String },
@@ -68,13 +61,19 @@ impl Side {
         matches!(&self.place, Place::Other(server) if server.product == Product::Etcd)
     }
 
-    /// How long the side may stay away.
-    pub(super) fn patience(&self) -> Duration {
-        let timeout = match &self.place {
+    pub(super) fn timeout(&self) -> Duration {
+        match &self.place {
             Place::Cluster { options, .. } => options.timeout,
             Place::Other(server) => server.timeout,
-        };
-        timeout.saturating_mul(PATIENCE_TIMEOUTS)
+        }
+    }
+
+    /// How long the side may stay away.
+    pub(super) fn patience(&self) -> Duration {
+        match &self.place {
+            Place::Other(server) if server.is_optional => Duration::ZERO,
+            _ => self.timeout().saturating_mul(PATIENCE_TIMEOUTS),
+        }
     }
 
     /// Returns the server to dial. For the cluster, that is the client port of its present leader.
@@ -91,6 +90,7 @@ impl Side {
         Ok(Source {
             role: self.role,
             is_cluster: true,
+            is_optional: false,
             product: Product::Redis,
             address,
             user: login.map(|(user, _)| user.clone().into_bytes()),

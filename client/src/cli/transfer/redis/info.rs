@@ -53,4 +53,10 @@ impl Info {
         let spare = limit.saturating_sub(self.number("used_memory").unwrap_or(0));
         (spare / 8).clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX) as usize
     }
+
+    /// Whether the replies to a copy may make the server evict keys.
+    pub(in crate::cli::transfer) fn is_about_to_evict(&self) -> bool {
+        let evicts = self.field("maxmemory_policy").is_some_and(|policy| policy != "noeviction");
+        evicts && self.piece_bytes() < PIECE_BYTES_MAX as usize
+    }
 }

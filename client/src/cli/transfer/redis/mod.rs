@@ -7,7 +7,7 @@ mod field_ttls;
 pub(super) mod info;
 pub(super) mod pieces;
 pub(super) mod server;
-mod sizes;
+pub(super) mod sizes;
 
 use super::arguments::ImportArguments;
 use super::loader::Loader;
@@ -239,14 +239,14 @@ impl Copier<'_, '_> {
                 Ok(()) => return Ok(()),
                 Err(ReadError::Changed(error)) => reason = error,
                 Err(ReadError::Stop(stop)) => return Err(stop),
-                Err(ReadError::Unreadable(error)) => return self.sink.skip(&name, &error),
+                Err(ReadError::Unreadable(error)) => return self.sink.skip(&key.name, &name, &error),
             }
             key = SizedKey { name: key.name, ..SizedKey::default() };
         }
         if self.sink.postpone(&key.name) {
             return Ok(());
         }
-        self.sink.skip(&name, reason.as_deref().unwrap_or("it is replaced faster than it can be read"))
+        self.sink.skip(&key.name, &name, reason.as_deref().unwrap_or("it is replaced faster than it can be read"))
     }
 
     /// `is_partial` tells whether some parts of the key are stored, but not the last.

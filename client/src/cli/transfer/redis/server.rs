@@ -122,7 +122,7 @@ impl<'a> Server<'a> {
                 loaded = info.number("loading_loaded_bytes");
                 progressed_at = Instant::now();
             }
-            if info.field("loading") != Some("1") || progressed_at.elapsed() > patience {
+            if info.field("loading") != Some("1") || self.source.is_optional || progressed_at.elapsed() > patience {
                 return Ok(info);
             }
             thread::sleep(LOADING_PAUSE);
@@ -244,6 +244,9 @@ impl<'a> Server<'a> {
         let kind = match mode.text().or(info.field("redis_mode")).or(info.field("server_mode")) {
             Some("sentinel") => {
                 "a Sentinel, which has no keys: name the master, which `redis-cli sentinel masters` shows"
+            }
+            Some("cluster") if self.role() == Role::Target => {
+                "a node of a Redis Cluster, which a move cannot fill: name a Redis without cluster mode"
             }
             Some("cluster") if !accepts_shard => {
                 "a node of a Redis Cluster, and has only some of its keys: import from each master, with --one-shard"

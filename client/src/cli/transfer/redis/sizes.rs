@@ -23,7 +23,11 @@ pub(super) struct SizedKey {
 }
 
 /// Cuts items into groups that weigh at most `limit`, or have one item.
-pub(super) fn groups<T>(items: impl IntoIterator<Item = T>, limit: usize, weigh: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+pub(in crate::cli::transfer) fn groups<T>(
+    items: impl IntoIterator<Item = T>,
+    limit: usize,
+    weigh: impl Fn(&T) -> usize,
+) -> Vec<Vec<T>> {
     let mut groups: Vec<Vec<T>> = Vec::new();
     let mut room = 0;
     for item in items {
@@ -73,18 +77,22 @@ pub(super) fn measure(server: &mut Server<'_>, names: Vec<Bytes>) -> Result<Vec<
     Ok(keys)
 }
 
+/// The command that returns the length of a collection, or of a string.
+pub(in crate::cli::transfer) fn length_command(kind: Option<Kind>) -> &'static [u8] {
+    match kind {
+        None => b"STRLEN",
+        Some(Kind::Hash) => b"HLEN",
+        Some(Kind::List) => b"LLEN",
+        Some(Kind::Set) => b"SCARD",
+        Some(Kind::SortedSet) => b"ZCARD",
+        Some(Kind::Stream) => b"XLEN",
+    }
+}
+
 fn read_lengths(server: &mut Server<'_>, keys: &mut [SizedKey]) -> Result<(), Stop> {
     let mut commands = Vec::new();
     for key in &*keys {
-        let command = match key.kind {
-            None => "STRLEN",
-            Some(Kind::Hash) => "HLEN",
-            Some(Kind::List) => "LLEN",
-            Some(Kind::Set) => "SCARD",
-            Some(Kind::SortedSet) => "ZCARD",
-            Some(Kind::Stream) => "XLEN",
-        };
-        encode(&mut commands, &[command.as_bytes(), &key.name]);
+        encode(&mut commands, &[length_command(key.kind), &key.name]);
     }
     server.send(&commands)?;
     for key in keys {

@@ -2,7 +2,7 @@
 
 use super::fence::real_alarms;
 use super::link::Link;
-use super::revisions;
+use super::{revisions, v2};
 use crate::cli::transfer::etcd::messages::KeyValue;
 use crate::cli::transfer::etcd::pages::{Pages, prefix_range};
 use crate::cli::transfer::moving::capacity::{self, Capacity};
@@ -34,6 +34,7 @@ pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress
     if source.session.has_authentication()? {
         findings.warnings.push("users and roles are not copied: create them with `apexkv-client user add`".to_owned());
     }
+    findings.warnings.extend(v2::warning(&source));
     findings.warnings.push(revisions::side_effects(&cluster));
     progress.begin("reading keys", Some(source.count(prefix)?));
     let mut pages = Pages::new(prefix_range(prefix));

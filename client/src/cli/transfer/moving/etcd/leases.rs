@@ -1,7 +1,7 @@
 //! Gives the target the source's leases, with their ids and full TTLs, and keeps them alive until the cut-over.
 
 use super::link::{Link, TIME_TO_LIVE};
-use super::writer::NO_LEASE;
+use super::writer::{NO_LEASE, Writer};
 use crate::cli::transfer::etcd::messages::{
     LeaseGrantRequest, LeaseId, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
@@ -64,7 +64,7 @@ impl Leases {
     }
 
     /// Grants the source's new leases, also those without keys, and revokes those that have ended.
-    pub(super) fn follow(&mut self, source: &mut Link, target: &mut Link) -> Result<(), Setback> {
+    pub(super) fn follow(&mut self, source: &mut Link, target: &mut Writer) -> Result<(), Setback> {
         let listed = source.leases()?;
         if self.prefix.is_empty() {
             self.in_scope.extend(&listed);
@@ -82,12 +82,12 @@ impl Leases {
     }
 
     /// Grants those of these leases that the source has, and the target may lack.
-    pub(super) fn grant(&mut self, source: &mut Link, target: &mut Link, ids: BTreeSet<i64>) -> Result<(), Setback> {
+    pub(super) fn grant(&mut self, source: &mut Link, target: &mut Writer, ids: BTreeSet<i64>) -> Result<(), Setback> {
         let new = Vec::from_iter(ids.into_iter().filter(|id| *id != 0 && !self.contains(*id)));
         for ids in new.chunks(GRANTS_PER_STEP) {
             let originals = source.lease_times(ids)?;
             let renewed_at = Instant::now();
-            let present_ttls = keep_alive(target, ids)?;
+            let present_ttls = keep_alive(&mut target.link, ids)?;
             let mut grants = Vec::new();
             for ((&id, original), present_ttl) in ids.iter().zip(originals).zip(present_ttls) {
                 let ttl = original.granted_ttl;
@@ -101,28 +101,28 @@ impl Leases {
                         ))
                         .into());
                     }
-                    grants.push(LeaseGrantRequest { id, ttl, without_owner: target.is_apexkv });
+                    grants.push(LeaseGrantRequest { id, ttl, without_owner: target.link.is_apexkv });
                 }
                 self.copied.insert(id, CopiedLease { ttl, renewed_at });
             }
-            target.call_all::<()>("/etcdserverpb.Lease/LeaseGrant", &grants, Some("lease already exists"))?;
-            self.renew_due(target)?;
+            target.link.call_all::<()>("/etcdserverpb.Lease/LeaseGrant", &grants, Some("lease already exists"))?;
+            self.renew_due(&mut target.link)?;
         }
         Ok(())
     }
 
-    /// Returns false, and leaves the lease to expire, unless only the scope uses it.
-    fn revoke(&mut self, target: &mut Link, id: i64) -> Result<bool, Stop> {
+    /// Returns false, and leaves the lease to expire, if it holds a key that this run has neither written nor saved.
+    fn revoke(&mut self, target: &mut Writer, id: i64) -> Result<bool, Setback> {
         self.copied.remove(&id);
         if !self.in_scope.contains(&id) {
             return Ok(false);
         }
         let lease: LeaseTimeToLiveResponse =
-            target.call(TIME_TO_LIVE, &LeaseTimeToLiveRequest { id, keys: !self.prefix.is_empty() })?;
-        if !lease.keys.iter().all(|key| key.starts_with(&self.prefix)) {
+            target.link.call(TIME_TO_LIVE, &LeaseTimeToLiveRequest { id, keys: true })?;
+        if !lease.keys.iter().all(|key| key.starts_with(&self.prefix)) || !target.are_untouched(&lease.keys)? {
             return Ok(false);
         }
-        target.try_call::<()>("/etcdserverpb.Lease/LeaseRevoke", &LeaseId { id }, Some(NO_LEASE))?;
+        target.link.try_call::<()>("/etcdserverpb.Lease/LeaseRevoke", &LeaseId { id }, Some(NO_LEASE))?;
         Ok(true)
     }
 

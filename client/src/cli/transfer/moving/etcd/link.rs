@@ -8,6 +8,7 @@ use crate::cli::transfer::etcd::messages::{
 use crate::cli::transfer::etcd::pages::{KEY_BYTES_MAX, PAGE_BYTES_MAX, Pages, RANGE, prefix_range};
 use crate::cli::transfer::etcd::session::{Answer, Session};
 use crate::cli::transfer::moving::differences::Difference;
+use crate::cli::transfer::moving::ledger::Stamp;
 use crate::cli::transfer::moving::marker::{self, FoundMarker};
 use crate::cli::transfer::moving::mover::Setback;
 use crate::cli::transfer::moving::redis;
@@ -261,4 +262,8 @@ impl Link {
 
 pub(super) fn keys_of(pairs: &[KeyValue]) -> Vec<&[u8]> {
     pairs.iter().map(|pair| &pair.key[..]).collect()
+}
+
+pub(super) fn stamp(pair: &KeyValue) -> Stamp {
+    Stamp { version: pair.mod_revision.unsigned_abs(), digest: 0 }
 }

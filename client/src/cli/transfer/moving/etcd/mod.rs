@@ -4,7 +4,9 @@
 //! |---|---|
 //! | `link` | calls to one side |
 //! | `feed` | watches for the names of changed keys |
-//! | `writer` | stores batches, each conditional on the marker |
+//! | `writer` | stores batches, each conditional on the marker and the ledger |
+//! | `saving` | writes the target's keys to the undo file |
+//! | `v2` | looks for keys of the v2 API |
 //! | `revisions` | raises the target's revision above the source's |
 //! | `leases` | grants, renews and revokes the source's leases at the target |
 //! | `mover` | makes passes and rounds |
@@ -18,6 +20,8 @@ mod leases;
 mod link;
 mod mover;
 mod revisions;
+mod saving;
+mod v2;
 mod verify;
 mod writer;
 

@@ -5,16 +5,21 @@
 
 use super::feed::Feed;
 use super::leases::Leases;
-use super::link::{KEYS_PER_TXN, Link, keys_of};
+use super::link::{KEYS_PER_TXN, Link, keys_of, stamp};
 use super::revisions::{self, Ascent};
 use super::writer::Writer;
+use super::{saving, v2};
+use crate::cli::exit::Exit;
 use crate::cli::transfer::etcd::messages::{KeyValue, RangeRequest};
 use crate::cli::transfer::etcd::pages::{Pages, prefix_range};
 use crate::cli::transfer::moving::differences::Difference;
+use crate::cli::transfer::moving::ledger::Ledger;
 use crate::cli::transfer::moving::marker::{FoundMarker, Marker};
 use crate::cli::transfer::moving::mover::{Mover, Round, RoundKind, Setback, Survey};
+use crate::cli::transfer::moving::preview::Replacement;
 use crate::cli::transfer::moving::progress::Progress;
 use crate::cli::transfer::moving::side::Route;
+use crate::cli::transfer::moving::undo::Undo;
 use crate::cli::transfer::record::{Bytes, quote};
 use crate::cli::transfer::stop::Stop;
 use std::collections::BTreeSet;
@@ -28,7 +33,6 @@ pub(in crate::cli::transfer::moving) struct EtcdMover {
     writer: Writer,
     prefix: Bytes,
     progress: Progress,
-    may_replace: bool,
     feed: Option<Feed>,
     leases: Leases,
     /// The revision of the source whose state the target has; 0 during a pass.
@@ -43,11 +47,7 @@ fn identity(link: &Link) -> String {
 }
 
 impl EtcdMover {
-    pub(in crate::cli::transfer::moving) fn open(
-        route: &Route,
-        progress: &Progress,
-        may_replace: bool,
-    ) -> Result<EtcdMover, Stop> {
+    pub(in crate::cli::transfer::moving) fn open(route: &Route, progress: &Progress) -> Result<EtcdMover, Stop> {
         let prefix = &route.scope.prefix;
         let source = Link::open(&route.source, prefix)?;
         let mut target = Link::open(&route.target, prefix)?;
@@ -57,7 +57,6 @@ impl EtcdMover {
             writer: Writer::new(target, marker),
             prefix: prefix.clone(),
             progress: progress.clone(),
-            may_replace,
             feed: None,
             leases: Leases::new(prefix),
             copied: 0,
@@ -90,17 +89,21 @@ impl EtcdMover {
         Ok(())
     }
 
+    fn absent_at_source<'a>(&mut self, keys: &[&'a [u8]], revision: i64) -> Result<Vec<&'a [u8]>, Setback> {
+        let originals = self.source.read(keys, revision, true)?;
+        Ok(keys.iter().zip(originals).filter(|(_, original)| original.is_none()).map(|(key, _)| *key).collect())
+    }
+
     /// Deletes the keys that the source lacks at `revision`.
     fn delete_extra_keys(&mut self, revision: i64) -> Result<(), Setback> {
         self.progress.begin("looking for deleted keys", Some(self.writer.link.count(&self.prefix)?));
         let mut pages = Pages::new(RangeRequest { keys_only: true, ..prefix_range(&self.prefix) });
         while let Some(page) = self.writer.link.next_page(&mut pages)? {
-            self.leases.include(page.iter().map(|pair| pair.lease));
+            let own = page.iter().filter(|pair| self.writer.ledger.is_untouched(0, &pair.key, Some(stamp(pair))));
+            self.leases.include(own.map(|pair| pair.lease));
             for keys in keys_of(&page).chunks(KEYS_PER_TXN) {
-                for (key, original) in keys.iter().zip(self.source.read(keys, revision, true)?) {
-                    if original.is_none() {
-                        self.writer.delete(key)?;
-                    }
+                for key in self.absent_at_source(keys, revision)? {
+                    self.writer.delete(key)?;
                 }
                 self.advance(keys.len())?;
             }
@@ -119,7 +122,7 @@ impl EtcdMover {
             .into());
         }
         self.leases.include(pairs.iter().map(|pair| pair.lease));
-        self.leases.grant(&mut self.source, &mut self.writer.link, pairs.iter().map(|pair| pair.lease).collect())?;
+        self.leases.grant(&mut self.source, &mut self.writer, pairs.iter().map(|pair| pair.lease).collect())?;
         for pair in pairs {
             if pair.lease != 0 && !self.leases.contains(pair.lease) {
                 // The lease has ended since this revision, so a later revision changes the key.
@@ -166,7 +169,7 @@ impl EtcdMover {
         }
         self.complete(revision)?;
         let largest = largest.map(|(_, key)| quote(0_u8, key));
-        Ok(Round { announced: names.len(), written: largest.clone(), largest, unfinished: None })
+        Ok(Round { announced: names.len(), written: largest.clone(), largest, ..Round::default() })
     }
 }
 
@@ -183,7 +186,12 @@ impl Mover for EtcdMover {
         }
         if self.source.is_apexkv && !self.source.side.is_cluster() {
             self.progress
-                .warn("the source is an ApexKV, whose etcd API shows no TTLs, and collections as empty values");
+                .add_caveat("the source is an ApexKV, whose etcd API shows no TTLs, and collections as empty values");
+        }
+        if self.prefix.is_empty()
+            && let Some(warning) = v2::warning(&self.source)
+        {
+            self.progress.add_caveat(warning);
         }
         let target_markers = target.markers(&self.prefix)?;
         let counted_markers = target_markers.iter().filter(|marker| marker.key.starts_with(&self.prefix)).count();
@@ -195,7 +203,41 @@ impl Mover for EtcdMover {
             source_markers: self.source.markers(&self.prefix)?,
             target_markers,
             side_effects: Some(revisions::side_effects(target)),
+            is_source_about_to_evict: false,
         })
+    }
+
+    fn used_databases(&mut self) -> Result<Vec<u32>, Stop> {
+        match self.source.count(b"") {
+            Err(stop) if stop.exit != Exit::Denied => Err(stop),
+            Ok(1..) => Ok(vec![0]),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    fn preview(&mut self) -> Result<Replacement, Setback> {
+        let mut replacement = Replacement::default();
+        self.progress.begin("looking at the target's keys", Some(self.writer.link.count(&self.prefix)?));
+        let mut pages = Pages::new(RangeRequest { keys_only: true, ..prefix_range(&self.prefix) });
+        while let Some(page) = self.writer.link.next_page(&mut pages)? {
+            for keys in keys_of(&page).chunks(KEYS_PER_TXN) {
+                replacement.add(0, keys.len(), &self.absent_at_source(keys, 0)?);
+                self.progress.advance(keys.len())?;
+            }
+        }
+        Ok(replacement)
+    }
+
+    fn save_target(&mut self, undo: &mut Undo) -> Result<(), Setback> {
+        // The cluster's other leases may hold keys of other databases, which the etcd API does not show.
+        if self.prefix.is_empty() && !self.writer.link.is_apexkv {
+            self.leases.include(self.writer.link.leases()?);
+        }
+        saving::save(&mut self.writer, &self.prefix, undo, &self.progress)
+    }
+
+    fn ledger(&self) -> &Ledger {
+        &self.writer.ledger
     }
 
     fn marker(&mut self) -> &mut Marker {
@@ -240,11 +282,7 @@ impl Mover for EtcdMover {
         };
         self.raise_above(revision)?;
         self.delete_extra_keys(revision)?;
-        // The cluster's other leases may hold keys of other databases, which the etcd API does not show.
-        if self.may_replace && self.prefix.is_empty() && !self.writer.link.is_apexkv {
-            self.leases.include(self.writer.link.leases()?);
-        }
-        self.leases.follow(&mut self.source, &mut self.writer.link)?;
+        self.leases.follow(&mut self.source, &mut self.writer)?;
         self.progress.begin("copying keys", Some(self.source.count(&self.prefix)?));
         let mut pages = Pages::new(RangeRequest { revision, ..prefix_range(&self.prefix) });
         while let Some(page) = self.source.next_page(&mut pages)? {
@@ -253,7 +291,7 @@ impl Mover for EtcdMover {
         self.progress.begin("creating leased keys", Some(self.queue.len() as u64));
         self.complete(revision)?;
         if self.feed.is_none() && self.source.revision()? > revision {
-            self.progress.warn(
+            self.progress.add_caveat(
                 "the source was written to during the copy, which lacks these writes; --cut-over-on follows them",
             );
         }
@@ -272,8 +310,8 @@ impl Mover for EtcdMover {
         let round = self.copy_changes(&names, revision)?;
         // Changes of leases cannot compare the marker.
         self.writer.confirm_marker()?;
-        self.leases.follow(&mut self.source, &mut self.writer.link)?;
-        if kind == RoundKind::Ordinary {
+        self.leases.follow(&mut self.source, &mut self.writer)?;
+        if matches!(kind, RoundKind::Paced | RoundKind::Ordinary) {
             self.leases.renew_due(&mut self.writer.link)?;
         } else {
             self.leases.renew_all(&mut self.source, &mut self.writer.link)?;

@@ -1,10 +1,12 @@
-//! Writes to the target. Each batch is one transaction that compares the marker.
+//! Writes to the target. Each batch is one transaction that compares the marker, and the keys that the ledger has
+//! admitted.
 
-use super::link::{COMPACTED, KEYS_PER_TXN, Link, TXN, single};
+use super::link::{COMPACTED, KEYS_PER_TXN, Link, TXN, single, stamp};
 use crate::cli::exit::Exit;
 use crate::cli::transfer::etcd::messages::{
     CompactionRequest, Compare, DeleteRangeRequest, KeyValue, PutRequest, RequestOp, TxnRequest, TxnResponse,
 };
+use crate::cli::transfer::moving::ledger::{CONFLICT, Claim, Expiry, Intent, Ledger, Stamp};
 use crate::cli::transfer::moving::marker::{self, BatchState, Marker};
 use crate::cli::transfer::moving::mover::Setback;
 use crate::cli::transfer::record::{Bytes, quote};
@@ -15,12 +17,14 @@ use prost::Message;
 const BATCH_BYTES_MAX: usize = 512 << 10;
 /// An etcd is compacted after so many written bytes, so that its history does not fill its quota.
 const UNCOMPACTED_BYTES_MAX: usize = 32 << 20;
+const COMPARE_MOD_REVISION: i32 = 2;
 const COMPARE_VALUE: i32 = 3;
 pub(super) const NO_LEASE: &str = "lease not found";
 
 pub(super) struct Writer {
     pub(super) link: Link,
     pub(super) marker: Marker,
+    pub(super) ledger: Ledger,
     batch: Vec<RequestOp>,
     batch_bytes: usize,
     uncompacted_bytes: usize,
@@ -36,14 +40,22 @@ pub(super) fn delete(key: &[u8]) -> RequestOp {
 
 fn has_value(key: &[u8], value: Option<Bytes>) -> Compare {
     match value {
-        Some(_) => Compare { target: COMPARE_VALUE, key: key.to_vec(), version: None, value },
+        Some(_) => Compare { target: COMPARE_VALUE, key: key.to_vec(), value, ..Compare::default() },
         None => Compare { key: key.to_vec(), version: Some(0), ..Compare::default() },
+    }
+}
+
+fn key_of(operation: &RequestOp) -> &[u8] {
+    match operation {
+        RequestOp { put: Some(PutRequest { key, .. }), .. }
+        | RequestOp { delete: Some(DeleteRangeRequest { key }), .. } => key,
+        _ => &[],
     }
 }
 
 impl Writer {
     pub(super) fn new(link: Link, marker: Marker) -> Writer {
-        Writer { link, marker, batch: Vec::new(), batch_bytes: 0, uncompacted_bytes: 0 }
+        Writer { link, marker, ledger: Ledger::default(), batch: Vec::new(), batch_bytes: 0, uncompacted_bytes: 0 }
     }
 
     /// Takes the writes that are not sent yet.
@@ -78,7 +90,9 @@ impl Writer {
         let largest = batch.iter().filter_map(|operation| operation.put.as_ref()).max_by_key(|put| put.encoded_len());
         let largest = largest.map(|put| quote(0_u8, &put.key));
         match (self.commit(batch, Some(self.marker.next())), largest) {
-            (Err(Setback::Stop(stop)), Some(key)) if stop.exit == Exit::Failed && stop.status != marker::LOST => {
+            (Err(Setback::Stop(stop)), Some(key))
+                if stop.exit == Exit::Failed && ![marker::LOST, CONFLICT].contains(&stop.status) =>
+            {
                 Err(Stop::failed(format!("the batch with the {key} cannot be copied: {}", stop.message)).into())
             }
             (result, _) => result,
@@ -101,23 +115,75 @@ impl Writer {
         TxnRequest { compare: vec![has_value(key, self.marker.value.clone())], success, failure }
     }
 
+    /// Whether no other client has written any of these keys.
+    pub(super) fn are_untouched(&mut self, keys: &[Bytes]) -> Result<bool, Setback> {
+        for keys in Vec::from_iter(keys.iter().map(Vec::as_slice)).chunks(KEYS_PER_TXN) {
+            let pairs = self.link.read(keys, 0, true)?;
+            if !pairs.iter().flatten().all(|pair| self.ledger.is_untouched(0, &pair.key, Some(stamp(pair)))) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Drops the deletions that the ledger does not admit. Returns the conditions under which the rest may run.
+    fn admit(&mut self, batch: &mut Vec<RequestOp>, assumes_absence: bool) -> Result<Vec<Compare>, Setback> {
+        let keys = Vec::from_iter(batch.iter().map(key_of));
+        let pairs = if assumes_absence || keys.is_empty() { Vec::new() } else { self.link.read(&keys, 0, true)? };
+        let mut pairs = pairs.into_iter();
+        let mut conditions = Vec::new();
+        for operation in std::mem::take(batch) {
+            let key = key_of(&operation).to_vec();
+            let found = pairs.next().flatten();
+            let intent = if operation.put.is_some() { Intent::Store } else { Intent::Delete };
+            if !marker::is_marker(&key) {
+                match self.ledger.admit(0, &key, found.as_ref().map(stamp), intent) {
+                    Ok(true) => {}
+                    Ok(false) => continue,
+                    // The other client may be a run that has taken over.
+                    Err(conflict) => return Err(self.confirm_marker().err().unwrap_or(conflict).into()),
+                }
+                let mod_revision = Some(found.map_or(0, |pair| pair.mod_revision));
+                conditions.push(Compare { target: COMPARE_MOD_REVISION, key, mod_revision, ..Compare::default() });
+            }
+            batch.push(operation);
+        }
+        Ok(conditions)
+    }
+
     /// Applies a batch exactly once, and changes the marker to `next`.
-    fn commit(&mut self, batch: Vec<RequestOp>, next: Option<Bytes>) -> Result<(), Setback> {
-        let mut request = self.transaction(batch, next.clone());
-        self.make_room(request.encoded_len())?;
-        loop {
+    fn commit(&mut self, mut batch: Vec<RequestOp>, next: Option<Bytes>) -> Result<(), Setback> {
+        let is_new = |operation: &RequestOp| operation.put.is_some() && !self.ledger.contains(0, key_of(operation));
+        let mut assumes_absence = batch.iter().all(is_new);
+        let revision = loop {
+            let conditions = self.admit(&mut batch, assumes_absence)?;
+            let mut request = self.transaction(batch, next.clone());
+            request.compare.extend(conditions);
+            self.make_room(request.encoded_len())?;
             let reply: Option<TxnResponse> = self.link.try_call(TXN, &request, Some(NO_LEASE))?;
             let mut reply = reply.ok_or_else(|| Setback::NewPass("a lease has expired at the target".to_owned()))?;
+            batch = request.success;
+            // The last operation changes the marker.
+            batch.pop();
             if reply.succeeded {
-                break;
+                break reply.header.unwrap_or_default().revision;
             }
-            let found = reply.responses.pop().and_then(|response| response.range?.kvs.pop()).map(|pair| pair.value);
-            if self.marker.judge(found.as_deref(), next.as_deref())? == BatchState::Applied {
-                break;
+            let found = reply.responses.pop().and_then(|response| response.range?.kvs.pop());
+            if self.marker.judge(found.as_ref().map(|pair| &pair.value[..]), next.as_deref())? == BatchState::Applied {
+                break found.map_or(0, |pair| pair.mod_revision);
             }
-            request.compare = vec![has_value(&self.marker.key, found)];
-        }
+            self.marker.value = found.map(|pair| pair.value);
+            assumes_absence = false;
+        };
         self.marker.advance(next);
+        let stamp = Stamp { version: revision.unsigned_abs(), digest: 0 };
+        for operation in &batch {
+            match &operation.put {
+                Some(put) if put.lease == 0 => self.ledger.enter(0, &put.key, Claim::Written, stamp, Expiry::Never),
+                Some(put) => self.ledger.enter(0, &put.key, Claim::Written, stamp, Expiry::Key),
+                None => self.ledger.forget(0, key_of(operation)),
+            }
+        }
         Ok(())
     }
 

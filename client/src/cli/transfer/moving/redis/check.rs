@@ -1,6 +1,7 @@
 //! `move check` for a Redis: the commands that it has run, its settings, and its keys.
 
 use super::feed::Feed;
+use super::health::Health;
 use super::link::{Link, Scan};
 use crate::cli::transfer::moving::capacity::{self, Capacity};
 use crate::cli::transfer::moving::findings::Findings;
@@ -23,6 +24,7 @@ const LONG_COLLECTION: usize = 50_000;
 pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress) -> Result<Findings, Stop> {
     let scope = &route.scope;
     let mut source = Link::open(&route.source)?;
+    let mut health = Health::new(&mut source)?;
     let mut cluster = Link::open(&route.target)?;
     let mut findings = Findings::default();
     findings.note_target_keys(cluster.count_keys(scope, u64::MAX)?);
@@ -53,6 +55,8 @@ pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress
              pause of the cut-over"
         ));
     }
+    health.note(&source.info("default")?);
+    findings.warnings.extend(health.eviction_caveat());
     capacity.judge(&mut findings);
     Ok(findings)
 }
@@ -173,7 +177,7 @@ impl Sink for Meter<'_> {
         Ok(())
     }
 
-    fn skip(&mut self, quoted: &str, reason: &str) -> Result<(), Stop> {
+    fn skip(&mut self, _: &[u8], quoted: &str, reason: &str) -> Result<(), Stop> {
         self.findings.refuse_key(quoted, reason);
         Ok(())
     }

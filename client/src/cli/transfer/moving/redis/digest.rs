@@ -176,7 +176,7 @@ impl Sink for Digests {
         Ok(())
     }
 
-    fn skip(&mut self, quoted: &str, reason: &str) -> Result<(), Stop> {
+    fn skip(&mut self, _: &[u8], quoted: &str, reason: &str) -> Result<(), Stop> {
         Err(Stop::failed(format!("the {quoted} cannot be compared: {reason}")))
     }
 

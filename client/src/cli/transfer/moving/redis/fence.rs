@@ -1,12 +1,16 @@
 //! The fences of a Redis and of the cluster. CLIENT PAUSE would be none: paused writes run later.
 
 use super::link::Link;
-use crate::cli::transfer::moving::fence::Fence;
+use super::replicas;
+use crate::cli::output::warn;
+use crate::cli::transfer::moving::fence::{Fence, ReplicaFences};
 use crate::cli::transfer::moving::marker;
 use crate::cli::transfer::moving::scope::Scope;
 use crate::cli::transfer::moving::side::Side;
 use crate::cli::transfer::record::Bytes;
+use crate::cli::transfer::redis::info::Info;
 use crate::cli::transfer::stop::Stop;
+use std::thread;
 
 const MIN_REPLICAS: &str = "min-replicas-to-write";
 /// The fence adds this to the setting, so that any later run knows the old value.
@@ -19,7 +23,7 @@ pub(in crate::cli::transfer::moving) fn open_fence(side: &Side, prefix: &[u8]) -
     Ok(if link.is_apexkv {
         Box::new(ReadOnly { link, absent_key })
     } else {
-        Box::new(MinReplicas { link, absent_key })
+        Box::new(MinReplicas { link, absent_key, replica_fences: ReplicaFences::new() })
     })
 }
 
@@ -38,39 +42,85 @@ fn refuses_delete(link: &mut Link, key: &[u8], code: &str) -> Result<bool, Stop>
     Ok(link.call(&[b"DEL", key])?.error().is_some_and(|error| error.starts_with(code)))
 }
 
-/// Makes a Redis wait for more replicas than it has.
+fn min_replicas(link: &mut Link) -> Result<u64, Stop> {
+    let setting = link.setting(MIN_REPLICAS)?;
+    let number = setting.and_then(|text| text.parse().map_err(|_| format!("{MIN_REPLICAS} is no number")));
+    number.map_err(|reason| Stop::failed(format!("cannot read the fence of {}: {reason}", link.side)))
+}
+
+fn fenced_min_replicas(link: &mut Link) -> Result<u64, Stop> {
+    let replicas = min_replicas(link)?;
+    Ok(if replicas < ADDED_REPLICAS { replicas + ADDED_REPLICAS } else { replicas })
+}
+
+fn set_min_replicas(link: &mut Link, replicas: u64) -> Result<(), Stop> {
+    link.require(&[b"CONFIG", b"SET", MIN_REPLICAS.as_bytes(), replicas.to_string().as_bytes()]).map(drop)
+}
+
+fn obstacle_at(link: &mut Link) -> Result<Option<String>, Stop> {
+    if link.is_before_redis_7 {
+        return Ok(Some(format!("before Redis 7, scripts write in spite of {MIN_REPLICAS}")));
+    }
+    Ok(match link.setting("min-replicas-max-lag")? {
+        Ok(lag) if lag == "0" => Some(format!("its min-replicas-max-lag is 0, which turns {MIN_REPLICAS} off")),
+        Ok(_) => link.setting(MIN_REPLICAS)?.err(),
+        Err(reason) => Some(reason),
+    })
+}
+
+fn raise_at(link: &mut Link) -> Result<(), Stop> {
+    let replicas = fenced_min_replicas(link)?;
+    set_min_replicas(link, replicas)
+}
+
+fn lift_at(link: &mut Link) -> Result<bool, Stop> {
+    let Some(before) = min_replicas(link)?.checked_sub(ADDED_REPLICAS) else { return Ok(false) };
+    set_min_replicas(link, before)?;
+    Ok(true)
+}
+
+/// Dials a replica that the primary's `info` lists. Behind a tunnel or NAT, its address may lead to an unrelated server.
+fn dial_listed(primary: &Side, info: &Info, address: &str) -> Result<Link, Stop> {
+    let (link, own) = replicas::dial(primary, address)?;
+    if own.field("master_replid").is_none_or(|id| Some(id) != info.field("master_replid")) {
+        return Err(Stop::failed("the server at that address does not have the primary's replication id"));
+    }
+    Ok(link)
+}
+
+fn raise_at_replica(mut link: Link) -> Result<(), Stop> {
+    match obstacle_at(&mut link)? {
+        Some(obstacle) => Err(Stop::failed(obstacle)),
+        None => raise_at(&mut link),
+    }
+}
+
+/// Only warns of a failure. Returns whether the replica was fenced.
+fn lift_at_replica(address: &str, dialed: Result<Link, Stop>) -> bool {
+    match dialed.and_then(|mut link| lift_at(&mut link)) {
+        Ok(was_raised) => was_raised,
+        Err(stop) => {
+            warn(&format!(
+                "cannot make sure that the replica {address} is unfenced ({}). If a move has fenced it, name it in \
+                 `apexkv-client move unfence --from`",
+                stop.message
+            ));
+            false
+        }
+    }
+}
+
+/// Makes a Redis wait for more replicas than it has. Settings are not replicated, so each replica needs its own fence.
 struct MinReplicas {
     link: Link,
     absent_key: Bytes,
-}
-
-impl MinReplicas {
-    fn replicas(&mut self) -> Result<u64, Stop> {
-        let setting = self.link.setting(MIN_REPLICAS)?;
-        let number = setting.and_then(|text| text.parse().map_err(|_| format!("{MIN_REPLICAS} is no number")));
-        number.map_err(|reason| Stop::failed(format!("cannot read the fence of {}: {reason}", self.link.side)))
-    }
-
-    fn fenced_replicas(&mut self) -> Result<u64, Stop> {
-        let replicas = self.replicas()?;
-        Ok(if replicas < ADDED_REPLICAS { replicas + ADDED_REPLICAS } else { replicas })
-    }
-
-    fn set_replicas(&mut self, replicas: u64) -> Result<(), Stop> {
-        self.link.require(&[b"CONFIG", b"SET", MIN_REPLICAS.as_bytes(), replicas.to_string().as_bytes()]).map(drop)
-    }
+    /// The replicas that this run has tried to fence since the last lift.
+    replica_fences: ReplicaFences,
 }
 
 impl Fence for MinReplicas {
     fn obstacle(&mut self) -> Result<Option<String>, Stop> {
-        if self.link.is_before_redis_7 {
-            return Ok(Some(format!("before Redis 7, scripts write in spite of {MIN_REPLICAS}")));
-        }
-        Ok(match self.link.setting("min-replicas-max-lag")? {
-            Ok(lag) if lag == "0" => Some(format!("its min-replicas-max-lag is 0, which turns {MIN_REPLICAS} off")),
-            Ok(_) => self.link.setting(MIN_REPLICAS)?.err(),
-            Err(reason) => Some(reason),
-        })
+        obstacle_at(&mut self.link)
     }
 
     fn probe(&mut self) -> Result<Option<String>, Stop> {
@@ -90,9 +140,10 @@ impl Fence for MinReplicas {
     fn describe(&mut self) -> Result<(String, &'static [&'static str]), Stop> {
         let effects = &[
             "Writes fail with NOREPLICAS. Reads, PUBLISH and expiry go on.",
-            "A failover loses the fence, and so does a restart without CONFIG REWRITE. Stop this Redis afterwards.",
+            "Its replicas get the same setting, so that they refuse writes after a failover.",
+            "A restart without CONFIG REWRITE loses the fence. Stop this Redis and its replicas afterwards.",
         ];
-        Ok((format!("`CONFIG SET {MIN_REPLICAS} {}`", self.fenced_replicas()?), effects))
+        Ok((format!("`CONFIG SET {MIN_REPLICAS} {}`", fenced_min_replicas(&mut self.link)?), effects))
     }
 
     fn count_keys_outside(&mut self, scope: &Scope) -> Result<u64, Stop> {
@@ -104,8 +155,7 @@ impl Fence for MinReplicas {
     }
 
     fn raise(&mut self) -> Result<(), Stop> {
-        let replicas = self.fenced_replicas()?;
-        self.set_replicas(replicas)
+        raise_at(&mut self.link)
     }
 
     fn holds(&mut self) -> Result<bool, Stop> {
@@ -113,9 +163,44 @@ impl Fence for MinReplicas {
     }
 
     fn lift(&mut self) -> Result<bool, Stop> {
-        let Some(before) = self.replicas()?.checked_sub(ADDED_REPLICAS) else { return Ok(false) };
-        self.set_replicas(before)?;
-        Ok(true)
+        let side = self.link.side.clone();
+        let fences = std::mem::take(&mut self.replica_fences);
+        let lift_own = || {
+            for (address, _) in fences.iter().filter(|(_, result)| result.is_ok()) {
+                lift_at_replica(address, replicas::dial(&side, address).map(|(link, _)| link));
+            }
+        };
+        // A promoted replica must not wait for a dead primary, nor the primary for a dead replica.
+        let was_raised = thread::scope(|scope| {
+            if thread::Builder::new().name("replicas".to_owned()).spawn_scoped(scope, lift_own).is_err() {
+                lift_own();
+            }
+            lift_at(&mut self.link)
+        })?;
+        Ok(self.lift_on_replicas()? || was_raised)
+    }
+
+    fn raise_on_replicas(&mut self) -> Result<ReplicaFences, Stop> {
+        let info = self.link.info("replication")?;
+        for address in replicas::listed(&info) {
+            self.replica_fences.entry(address).or_insert_with_key(|address| {
+                dial_listed(&self.link.side, &info, address).and_then(raise_at_replica).map_err(|stop| stop.message)
+            });
+        }
+        Ok(self.replica_fences.clone())
+    }
+
+    fn lift_on_replicas(&mut self) -> Result<bool, Stop> {
+        // No move can have fenced a service that refuses CONFIG.
+        if self.link.setting(MIN_REPLICAS)?.is_err() {
+            return Ok(false);
+        }
+        let info = self.link.info("replication")?;
+        let mut was_raised = false;
+        for address in replicas::listed(&info) {
+            was_raised |= lift_at_replica(&address, dial_listed(&self.link.side, &info, &address));
+        }
+        Ok(was_raised)
     }
 }
 

@@ -2,11 +2,14 @@
 
 use super::link::Link;
 use super::writer::Writer;
+use crate::cli::exit::Exit;
+use crate::cli::transfer::moving::ledger::conflict;
 use crate::cli::transfer::moving::scope::Scope;
+use crate::cli::transfer::moving::undo::Undo;
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::resp::Reply;
 use crate::cli::transfer::stop::Stop;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The source code of each library, by name.
 type Codes = BTreeMap<Bytes, Bytes>;
@@ -31,7 +34,9 @@ pub(super) struct Libraries {
     /// Whether the target keeps only the source's libraries.
     deletes_others: bool,
     /// The libraries that this run has brought to the target.
-    loaded: BTreeSet<Bytes>,
+    loaded: Codes,
+    /// The target's libraries that `--replace` may change; `None` until they are saved.
+    saved: Option<Codes>,
 }
 
 /// What makes the target's libraries equal to the source's.
@@ -47,8 +52,25 @@ impl Libraries {
             is_in_scope: scope.has_libraries,
             may_replace,
             deletes_others: may_replace && scope.database.is_none(),
-            loaded: BTreeSet::new(),
+            loaded: Codes::new(),
+            saved: None,
         }
+    }
+
+    pub(super) fn save(&mut self, target: &mut Link, undo: &mut Undo) -> Result<(), Stop> {
+        if !self.is_in_scope {
+            return Ok(());
+        }
+        let codes = match list(target) {
+            // Libraries that cannot be listed are not changed either.
+            Err(stop) if stop.exit != Exit::Unavailable => Codes::new(),
+            listed => listed?,
+        };
+        for (name, code) in &codes {
+            undo.add_library(name, code);
+        }
+        self.saved = Some(codes);
+        Ok(())
     }
 
     /// Only reads. Fails if a change needs `--replace`.
@@ -61,19 +83,23 @@ impl Libraries {
             return Ok(changes);
         }
         for (name, code) in list(target)? {
-            let is_own = self.loaded.contains(&name);
+            let is_own = self.loaded.get(&name) == Some(&code);
+            let is_saved = self.may_replace && self.saved.as_ref().is_none_or(|saved| saved.get(&name) == Some(&code));
             match changes.loads.get(&name) {
                 Some(original) if *original == code => {
                     changes.loads.remove(&name);
                 }
-                Some(_) if is_own || self.may_replace => changes.deletions.push(name),
+                Some(_) if is_own || is_saved => changes.deletions.push(name),
+                Some(_) if self.may_replace || self.loaded.contains_key(&name) => {
+                    return Err(conflict(&format!("library '{}'", name.escape_ascii())));
+                }
                 Some(_) => {
                     let name = name.escape_ascii();
                     return Err(Stop::failed(format!(
                         "the target has another library named '{name}'; --replace overwrites it"
                     )));
                 }
-                None if is_own || self.deletes_others => changes.deletions.push(name),
+                None if is_own || (is_saved && self.deletes_others) => changes.deletions.push(name),
                 None => {}
             }
         }
@@ -93,7 +119,7 @@ impl Libraries {
                 reply = writer.run(&[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
             }
             check(&name, reply)?;
-            self.loaded.insert(name);
+            self.loaded.insert(name, code);
         }
         Ok(())
     }

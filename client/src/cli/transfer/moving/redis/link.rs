@@ -65,7 +65,7 @@ pub(super) fn read_info(server: &mut Server<'_>, section: &str) -> Result<Info, 
 }
 
 /// Reads a reply. An error that goes away by itself fails, so that the command is repeated.
-fn receive(server: &mut Server<'_>, command: &[u8]) -> Result<Reply, Stop> {
+pub(super) fn receive(server: &mut Server<'_>, command: &[u8]) -> Result<Reply, Stop> {
     match server.receive()? {
         Reply::Error(error) if is_transient(&error) => Err(refused(server.role(), command, &error)),
         reply => Ok(reply),
@@ -114,7 +114,7 @@ impl Link {
         loop {
             match self.once(&mut work) {
                 Err(stop) if stop.exit == Exit::Unavailable => {
-                    self.is_gone |= began.elapsed() > self.side.patience();
+                    self.is_gone |= began.elapsed() >= self.side.patience();
                     if self.is_gone {
                         return Err(stop);
                     }
@@ -314,7 +314,12 @@ impl Link {
     }
 
     /// Passes those of the keys that exist to `sink`. The records name no database.
-    pub(super) fn read_keys(&mut self, database: u32, names: Vec<Bytes>, sink: &mut dyn Sink) -> Result<(), Stop> {
+    pub(in crate::cli::transfer::moving) fn read_keys(
+        &mut self,
+        database: u32,
+        names: Vec<Bytes>,
+        sink: &mut dyn Sink,
+    ) -> Result<(), Stop> {
         self.once(|server| {
             server.select(database)?;
             Copier { server, sink, number: database, target: 0 }.copy_keys(names)

@@ -1,16 +1,22 @@
 //! Passes and rounds between two servers that speak the Redis protocol.
 
+use super::durability::Durability;
 use super::feed::Feed;
+use super::health::{Health, replica_refusal};
 use super::libraries::Libraries;
 use super::link::{Link, Scan};
+use super::rests::Rests;
 use super::streams;
 use super::writer::Writer;
 use crate::cli::exit::Exit;
+use crate::cli::transfer::moving::ledger::{CONFLICT, Expiry, Ledger};
 use crate::cli::transfer::moving::marker::{FoundMarker, Marker};
-use crate::cli::transfer::moving::mover::{Mover, Round, RoundKind, Setback, Survey};
+use crate::cli::transfer::moving::mover::{Inquiry, Mover, Round, RoundKind, Setback, Survey};
+use crate::cli::transfer::moving::preview::Replacement;
 use crate::cli::transfer::moving::progress::Progress;
 use crate::cli::transfer::moving::scope::{Database, Scope, beyond_last_database};
 use crate::cli::transfer::moving::side::Route;
+use crate::cli::transfer::moving::undo::{PageSaver, Undo};
 use crate::cli::transfer::record::{Bytes, DATABASES, quote};
 use crate::cli::transfer::redis::cursor::scan_page;
 use crate::cli::transfer::stop::Stop;
@@ -39,8 +45,16 @@ pub(in crate::cli::transfer::moving) struct RedisMover {
     databases: BTreeMap<Database, BTreeSet<Bytes>>,
     /// The source's statistics of SWAPDB at the start of the pass. No feed announces that command.
     swaps: Option<String>,
-    /// The keys that each run of the target had evicted when the move first saw it.
-    evicted: BTreeMap<String, Option<u64>>,
+    rests: Rests,
+    source_health: Health,
+    target_health: Health,
+}
+
+/// A copied key that exists at the source. Of several, the greatest is the best evidence of a writer.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Witness {
+    has_no_field_ttls: bool,
+    quoted: String,
 }
 
 impl RedisMover {
@@ -49,9 +63,12 @@ impl RedisMover {
         progress: &Progress,
         may_replace: bool,
     ) -> Result<RedisMover, Stop> {
-        let source = Link::open(&route.source)?;
+        let mut source = Link::open(&route.source)?;
+        let mut writer = Writer::open(route, &source.identity, progress)?;
         Ok(RedisMover {
-            writer: Writer::open(route, &source.identity, progress)?,
+            source_health: Health::new(&mut source)?,
+            target_health: Health::new(&mut writer.link)?,
+            writer,
             source,
             scope: route.scope.clone(),
             progress: progress.clone(),
@@ -60,7 +77,7 @@ impl RedisMover {
             next_round: Instant::now(),
             databases: BTreeMap::new(),
             swaps: None,
-            evicted: BTreeMap::new(),
+            rests: Rests::new(Instant::now()),
         })
     }
 
@@ -77,7 +94,7 @@ impl RedisMover {
 
     /// Fails unless the source still has its role, and the feed has missed nothing.
     fn check_source(&mut self) -> Result<(), Setback> {
-        let info = self.source.info("default")?;
+        let info = self.source_health.observe(&mut self.source)?;
         let side = &self.source.side;
         let is_replica = info.field("role") == Some("slave") || info.field("raft_role") == Some("follower");
         let is_other_run = self.feed.as_ref().is_some_and(|feed| feed.run_id.as_deref() != info.field("run_id"));
@@ -89,20 +106,14 @@ impl RedisMover {
             return Err(side.replaced().into());
         }
         if is_replica {
-            return Err(Stop::failed(format!("{side} is a replica, whose data may be old: name its primary")).into());
+            return Err(replica_refusal(side).into());
         }
         self.feed.as_ref().map_or(Ok(()), Feed::check)
     }
 
     /// Fails if the target has lost the marker or other keys.
     fn check_target(&mut self) -> Result<(), Stop> {
-        let link = &mut self.writer.link;
-        let info = link.info("default")?;
-        let evicted = info.number("evicted_keys");
-        let before = self.evicted.insert(info.field("run_id").unwrap_or_default().to_owned(), evicted);
-        if before.is_some_and(|before| evicted > before) {
-            return Err(Stop::failed(format!("{} has evicted keys during the move: give it more memory", link.side)));
-        }
+        self.target_health.observe(&mut self.writer.link)?;
         self.writer.confirm_marker()
     }
 
@@ -119,7 +130,7 @@ impl RedisMover {
     }
 
     /// Copies these keys, and deletes those that are gone. Returns one that exists.
-    fn copy_keys(&mut self, database: Database, names: &[Bytes]) -> Result<Option<String>, Setback> {
+    fn copy_keys(&mut self, database: Database, names: &[Bytes]) -> Result<Option<Witness>, Setback> {
         if self.is_beyond_cluster(database) {
             if self.source.absent(database.source, names.to_vec())?.len() < names.len() {
                 return Err(Stop::failed(beyond_last_database(database.source)).into());
@@ -133,7 +144,7 @@ impl RedisMover {
         if self.feed.is_some() && !self.source.is_apexkv {
             let streams = self.databases.entry(database).or_default();
             for name in names {
-                if stored.get(name) == Some(&true) {
+                if stored.get(name).is_some_and(|key| key.is_stream) {
                     streams.insert(name.clone());
                 } else {
                     streams.remove(name);
@@ -141,7 +152,15 @@ impl RedisMover {
             }
         }
         self.delete(database, names.iter().filter(|name| !stored.contains_key(*name)))?;
-        Ok(stored.keys().next().map(|name| quote(database.source, name)))
+        let now = Instant::now();
+        for (name, key) in &stored {
+            self.rests.note_copy(name, key.bytes, now);
+        }
+        let witness = stored.iter().min_by_key(|(_, key)| key.expiry);
+        Ok(witness.map(|(name, key)| Witness {
+            has_no_field_ttls: key.expiry != Expiry::Fields,
+            quoted: quote(database.source, name),
+        }))
     }
 
     /// Deletes keys that the source lacks, and sends the batch. A Redis that has become a replica lacks all keys.
@@ -155,11 +174,11 @@ impl RedisMover {
     }
 
     /// Like [`RedisMover::copy_keys`], in each database.
-    fn copy_everywhere(&mut self, names: impl IntoIterator<Item = Bytes>) -> Result<Option<String>, Setback> {
+    fn copy_everywhere(&mut self, names: impl IntoIterator<Item = Bytes>) -> Result<Option<Witness>, Setback> {
         let mut written = None;
         for names in Vec::from_iter(names).chunks(NAMES_PER_STEP) {
             for database in Vec::from_iter(self.databases.keys().copied()) {
-                written = self.copy_keys(database, names)?.or(written);
+                written = self.copy_keys(database, names)?.max(written);
             }
         }
         Ok(written)
@@ -177,13 +196,14 @@ impl RedisMover {
         self.feed = None;
         self.databases.clear();
         self.writer.reset();
+        self.rests.take_waiting();
         self.swaps = self.swaps()?;
         // Even without writers, the cluster changes a list when it redelivers an item.
         if follows || self.source.is_apexkv {
             self.feed = Some(self.open_feed()?);
         }
         let changes_before = self.count_changes()?;
-        let is_fresh = !self.writer.link.has_keys(&self.scope)?;
+        let may_delete = !self.writer.ledger.is_empty();
         self.copy_libraries()?;
         self.find_databases()?;
         self.progress.begin("copying keys", self.source.scope_size(&self.scope)?);
@@ -196,11 +216,11 @@ impl RedisMover {
                 self.progress.advance(names.len())?;
             }
         }
-        if !is_fresh {
+        if may_delete {
             self.delete_extra_keys()?;
         }
         if self.feed.is_none() && ![changes_before, Some(0)].contains(&self.count_changes()?) {
-            self.progress.warn(
+            self.progress.add_caveat(
                 "the source was written to during the copy, which may lack these writes; --cut-over-on follows them",
             );
         }
@@ -228,14 +248,48 @@ impl RedisMover {
             let mut scan = Scan::new(database.target, &self.scope.prefix);
             while let Some(names) = self.writer.link.next_names(&mut scan)? {
                 self.progress.advance(names.len())?;
-                // A Redis may have fewer databases than the cluster, and refuse to select this one.
-                let is_in_source = self.databases.contains_key(&database);
-                let extra = if is_in_source { self.source.absent(database.source, names)? } else { names };
+                let extra = self.absent_at_source(database, names)?;
                 self.delete(database, extra.iter())?;
                 self.keep_up()?;
             }
         }
         Ok(())
+    }
+
+    fn absent_at_source(&mut self, database: Database, names: Vec<Bytes>) -> Result<Vec<Bytes>, Stop> {
+        // A Redis may have fewer databases than the cluster, and refuse to select this one.
+        if self.databases.contains_key(&database) { self.source.absent(database.source, names) } else { Ok(names) }
+    }
+
+    fn try_save(&mut self, undo: &mut Undo) -> Result<(), Stop> {
+        self.progress.begin("saving the target's keys", self.writer.link.scope_size(&self.scope)?);
+        for Database { target, .. } in self.writer.link.databases(&self.scope)? {
+            let mut scan = Scan::new(target, &self.scope.prefix);
+            while let Some(names) = self.writer.link.next_names(&mut scan)? {
+                self.progress.advance(names.len())?;
+                let stamps = self.writer.stamps(target, &names)?;
+                let mut saver = PageSaver::new(undo, &mut self.writer.ledger, &self.progress, target, stamps);
+                self.writer.link.read_keys(target, saver.unsaved_names(), &mut saver)?;
+            }
+        }
+        self.libraries.save(&mut self.writer.link, undo)
+    }
+
+    /// Returns the names that a paced round copies. A deletion does not wait, or large, short-lived keys would fill the
+    /// target.
+    fn pace(&mut self, announced: BTreeSet<Bytes>) -> Result<BTreeSet<Bytes>, Stop> {
+        let now = Instant::now();
+        let resting = Vec::from_iter(announced.iter().filter(|name| self.rests.is_resting(name, now)).cloned());
+        for names in resting.chunks(NAMES_PER_STEP) {
+            let mut deleted = names.to_vec();
+            for database in self.databases.keys() {
+                deleted = self.source.absent(database.source, deleted)?;
+            }
+            for name in deleted {
+                self.rests.wake(&name);
+            }
+        }
+        Ok(self.rests.pace(announced, now))
     }
 
     fn copy_libraries(&mut self) -> Result<(), Stop> {
@@ -255,9 +309,17 @@ impl RedisMover {
         self.find_databases()?;
         self.writer.largest = None;
         round.announced = names.len();
+        if kind == RoundKind::Paced {
+            names = self.pace(names)?;
+        } else {
+            names.append(&mut self.rests.take_waiting());
+        }
         names.append(&mut self.writer.take_doubtful());
-        round.written = self.copy_everywhere(names)?;
-        if kind != RoundKind::Ordinary && self.feed.is_some() {
+        if let Some(witness) = self.copy_everywhere(names)? {
+            round.written = Some(witness.quoted);
+            round.may_be_expiry = !witness.has_no_field_ttls;
+        }
+        if matches!(kind, RoundKind::Rehearsal | RoundKind::Last(_)) && self.feed.is_some() {
             self.copy_unannounced()?;
         }
         if let RoundKind::Last(_) = kind {
@@ -326,9 +388,11 @@ impl RedisMover {
         }
     }
 
-    /// A read that has lost its connection leaves keys uncopied, so a new pass follows.
-    fn after_lost_read(&self, setback: Setback) -> Setback {
+    fn diagnose(&mut self, setback: Setback) -> Setback {
         match setback {
+            // An evicted key looks as if a client had deleted it.
+            Setback::Stop(stop) if stop.status == CONFLICT => self.check_target().err().unwrap_or(stop).into(),
+            // A read that has lost its connection leaves keys uncopied.
             Setback::Stop(stop)
                 if stop.exit == Exit::Unavailable && !self.source.is_gone && !self.writer.link.is_gone =>
             {
@@ -380,7 +444,36 @@ impl Mover for RedisMover {
             source_markers: self.source.markers(&self.scope)?,
             target_markers,
             side_effects: None,
+            is_source_about_to_evict: !self.source.is_apexkv && self.source.info("memory")?.is_about_to_evict(),
         })
+    }
+
+    fn used_databases(&mut self) -> Result<Vec<u32>, Stop> {
+        Ok(self.source.info("keyspace")?.databases().unwrap_or_default())
+    }
+
+    fn preview(&mut self) -> Result<Replacement, Setback> {
+        let mut replacement = Replacement::default();
+        self.find_databases()?;
+        self.progress.begin("looking at the target's keys", self.writer.link.scope_size(&self.scope)?);
+        for database in self.writer.link.databases(&self.scope)? {
+            let mut scan = Scan::new(database.target, &self.scope.prefix);
+            while let Some(names) = self.writer.link.next_names(&mut scan)? {
+                self.progress.advance(names.len())?;
+                replacement.add(database.target, names.len(), &self.absent_at_source(database, names)?);
+            }
+        }
+        // Otherwise the first pass would count as a repeated pass.
+        self.databases.clear();
+        Ok(replacement)
+    }
+
+    fn save_target(&mut self, undo: &mut Undo) -> Result<(), Setback> {
+        self.try_save(undo).map_err(|stop| self.diagnose(stop.into()))
+    }
+
+    fn ledger(&self) -> &Ledger {
+        &self.writer.ledger
     }
 
     fn marker(&mut self) -> &mut Marker {
@@ -414,15 +507,33 @@ impl Mover for RedisMover {
             return Ok(());
         }
         self.writer.select(marker.database)?;
-        self.writer.delete(&marker.key)?;
-        self.writer.flush()
+        self.writer.run(&[b"DEL", &marker.key]).map(drop)
     }
 
     fn pass(&mut self, follows: bool) -> Result<(), Setback> {
-        self.try_pass(follows).map_err(|setback| self.after_lost_read(setback))
+        self.try_pass(follows).map_err(|setback| self.diagnose(setback))
     }
 
     fn round(&mut self, kind: RoundKind) -> Result<Round, Setback> {
-        self.try_round(kind).map_err(|setback| self.after_lost_read(setback))
+        self.try_round(kind).map_err(|setback| self.diagnose(setback))
+    }
+
+    fn judge_sides(&mut self, inquiry: Inquiry) -> Result<Option<String>, Stop> {
+        let at_source = self.source_health.judge(&mut self.source, inquiry)?;
+        let at_target = self.target_health.judge(&mut self.writer.link, inquiry)?;
+        Ok(at_source.or(at_target))
+    }
+
+    fn make_durable(&mut self) -> Result<Vec<String>, Stop> {
+        if self.writer.link.is_apexkv {
+            return Ok(Vec::new());
+        }
+        let database = self.scope.first_database().target;
+        Durability { link: &mut self.writer.link, progress: &self.progress, database, prefix: &self.scope.prefix }
+            .wait()
+    }
+
+    fn caveats(&self) -> Vec<String> {
+        [self.source_health.caveats(), self.target_health.caveats(), self.writer.caveats()].concat()
     }
 }

@@ -51,7 +51,7 @@ fn replace_groups(
 ) -> Result<(), Stop> {
     for mut group in old_groups.array().unwrap_or_default() {
         let name = group.take("name").bytes().unwrap_or_default();
-        writer.add_command(key, &[b"XGROUP", b"DESTROY", key, &name])?;
+        writer.destroy_group(key, &name)?;
     }
     source.once(|server| {
         server.select(database.source)?;

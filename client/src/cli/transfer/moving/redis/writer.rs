@@ -1,14 +1,17 @@
-//! Writes to the target. Each batch is one transaction, sent after an answered WATCH and GET of the marker.
+//! Gathers the writes to the target, sends them in transactions, and enters their results into the ledger.
 
 use super::link::Link;
-use crate::cli::transfer::batch::{Batch, Part};
+use super::stamps::{self, collection_digest, string_digest};
+use super::transaction::{Attempt, Change, Outcome, Transaction};
+use crate::cli::transfer::batch::{self, Batch, Part};
 use crate::cli::transfer::moving::capacity::Capacity;
-use crate::cli::transfer::moving::marker::{self, BatchState, Marker};
+use crate::cli::transfer::moving::ledger::{Claim, Expiry, Ledger, Stamp};
+use crate::cli::transfer::moving::marker::{self, Marker};
 use crate::cli::transfer::moving::progress::Progress;
 use crate::cli::transfer::moving::side::Route;
-use crate::cli::transfer::record::{Bytes, Contents, Element, Kind, Origin, Record, quote};
-use crate::cli::transfer::redis::server::{Server, refused};
-use crate::cli::transfer::resp::{Reply, encode};
+use crate::cli::transfer::record::{Bytes, Contents, Element, Kind, Origin, RELEASED_ENTRIES, Record, quote};
+use crate::cli::transfer::redis::sizes::length_command;
+use crate::cli::transfer::resp::Reply;
 use crate::cli::transfer::sink::Sink;
 use crate::cli::transfer::stop::Stop;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,27 +19,40 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A torn copy may be refused. A key that is refused so often fails the move, and so do so many refused keys.
 const REFUSALS_MAX: u32 = 3;
 const REFUSED_KEYS_MAX: usize = 100;
+/// In Redis, the time of a WATCH grows with the square of its keys.
+const REDIS_WATCHED_MAX: usize = 250;
+const DANGLING_ENTRIES: &str = "pending entries are left out while their stream lacks the entry";
+
+/// A key that was copied whole.
+pub(super) struct StoredKey {
+    pub(super) is_stream: bool,
+    pub(super) expiry: Expiry,
+    pub(super) bytes: usize,
+}
 
 pub(super) struct Writer {
     pub(super) link: Link,
     pub(super) marker: Marker,
+    pub(super) ledger: Ledger,
     marker_database: u32,
     /// `None` for a Redis.
     capacity: Option<Capacity>,
     progress: Progress,
     database: u32,
-    batch: Batch,
+    batch: BTreeMap<Bytes, Change>,
+    batch_bytes: usize,
     /// The offset of the next part of the current key, and the bytes of its parts so far.
     offset: u64,
     key_bytes: usize,
-    /// The keys that were stored since the mover has last looked, each with whether it is a stream.
-    pub(super) stored: BTreeMap<Bytes, bool>,
+    /// The keys that were stored since the mover has last looked.
+    pub(super) stored: BTreeMap<Bytes, StoredKey>,
     /// The size and the quoted name of the largest key since the mover has last looked.
     pub(super) largest: Option<(usize, String)>,
     /// The keys that must be copied again: they kept changing, were refused, or their replies are lost.
     pub(super) doubtful: BTreeSet<Bytes>,
     refusals: BTreeMap<Bytes, u32>,
-    has_warned_of_pending: bool,
+    /// The streams whose last copy has other groups than the original, by database and name, with the difference.
+    flawed_streams: BTreeMap<(u32, Bytes), BTreeSet<&'static str>>,
 }
 
 impl Writer {
@@ -53,20 +69,23 @@ impl Writer {
             capacity,
             progress: progress.clone(),
             database,
-            batch: Batch::for_one_transaction(),
+            batch: BTreeMap::new(),
+            batch_bytes: 0,
+            ledger: Ledger::default(),
             offset: 0,
             key_bytes: 0,
             stored: BTreeMap::new(),
             largest: None,
             doubtful: BTreeSet::new(),
             refusals: BTreeMap::new(),
-            has_warned_of_pending: false,
+            flawed_streams: BTreeMap::new(),
         })
     }
 
     /// Forgets what an abandoned pass or round has left.
     pub(super) fn reset(&mut self) {
-        self.batch = Batch::for_one_transaction();
+        self.batch.clear();
+        self.batch_bytes = 0;
         self.stored.clear();
         self.doubtful.clear();
     }
@@ -85,23 +104,65 @@ impl Writer {
         Ok(())
     }
 
-    pub(super) fn add_command(&mut self, key: &[u8], args: &[&[u8]]) -> Result<(), Stop> {
-        self.batch.add_command(key, args);
-        self.flush_if_full()
+    fn change(&mut self, key: &[u8]) -> &mut Change {
+        self.batch.entry(key.to_vec()).or_insert_with(|| Change::new(key, self.ledger.expiry(self.database, key)))
+    }
+
+    /// Adds the commands that `write` makes for a key. Returns their size.
+    fn add(&mut self, key: &[u8], outcome: Outcome, write: impl FnOnce(&mut Batch)) -> usize {
+        let change = self.change(key);
+        let start = change.commands.bytes.len();
+        change.outcome = Some(outcome);
+        write(&mut change.commands);
+        let bytes = change.commands.bytes.len() - start;
+        self.batch_bytes += bytes;
+        bytes
     }
 
     pub(super) fn delete(&mut self, key: &[u8]) -> Result<(), Stop> {
-        if key.is_empty() && self.link.is_apexkv { Ok(()) } else { self.add_command(key, &[b"DEL", key]) }
+        if key.is_empty() && self.link.is_apexkv {
+            return Ok(());
+        }
+        self.forget_flaws(key);
+        self.add(key, Outcome::Absent, |batch| batch.add_command(key, &[b"DEL", key]));
+        self.flush_if_full()
+    }
+
+    pub(super) fn destroy_group(&mut self, key: &[u8], group: &[u8]) -> Result<(), Stop> {
+        self.forget_flaws(key);
+        self.add(key, Outcome::Collection(Kind::Stream), |batch| {
+            batch.add_command(key, &[b"XGROUP", b"DESTROY", key, group])
+        });
+        self.flush_if_full()
     }
 
     /// Adds counters, groups or pending entries to an existing stream. `is_first` begins the count of its bytes.
-    pub(super) fn add_to_stream(&mut self, key: &[u8], mut elements: Vec<Element>, is_first: bool) -> Result<(), Stop> {
-        self.drop_unknown_counters(&mut elements);
-        let start = self.batch.bytes.len();
-        let part = Part { is_first: false, is_last: false, offset: 0 };
-        self.batch.add_part(key, Kind::Stream, &elements, part, None, Origin::Server);
-        self.note_size(key, start, is_first);
+    pub(super) fn add_to_stream(&mut self, key: &[u8], elements: Vec<Element>, is_first: bool) -> Result<(), Stop> {
+        let bytes =
+            self.add_part(key, Kind::Stream, elements, Part { is_first: false, is_last: false, offset: 0 }, None);
+        self.note_size(key, bytes, is_first);
         self.flush_if_full()
+    }
+
+    /// Returns the size of the commands.
+    fn add_part(
+        &mut self,
+        key: &[u8],
+        kind: Kind,
+        mut elements: Vec<Element>,
+        part: Part,
+        ttl_ms: Option<u64>,
+    ) -> usize {
+        self.drop_unknown_counters(&mut elements);
+        if elements.iter().any(Element::is_released) {
+            self.note_flaw(key, RELEASED_ENTRIES);
+        }
+        let mut offset = 0;
+        let bytes = self.add(key, Outcome::Collection(kind), |batch| {
+            offset = batch.add_part(key, kind, &elements, part, ttl_ms, Origin::Server);
+        });
+        self.offset = offset;
+        bytes
     }
 
     /// Redis 6 counts neither the added nor the read entries of a stream.
@@ -121,39 +182,116 @@ impl Writer {
         }
     }
 
-    /// Counts the bytes of the batch from `start` on for `key`.
-    fn note_size(&mut self, key: &[u8], start: usize, is_first: bool) {
+    fn note_size(&mut self, key: &[u8], bytes: usize, is_first: bool) {
         if is_first {
             self.key_bytes = 0;
         }
-        self.key_bytes += self.batch.bytes.len() - start;
+        self.key_bytes += bytes;
         if self.largest.as_ref().is_none_or(|(bytes, _)| *bytes < self.key_bytes) {
             self.largest = Some((self.key_bytes, quote(self.database, key)));
         }
     }
 
     fn flush_if_full(&mut self) -> Result<(), Stop> {
-        if self.batch.is_full() { self.flush() } else { Ok(()) }
+        if self.batch.len() >= batch::WRITES_MAX || self.batch_bytes >= batch::BYTES_MAX {
+            self.flush()
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn flush(&mut self) -> Result<(), Stop> {
-        if self.batch.writes.is_empty() {
-            return Ok(());
+        self.batch_bytes = 0;
+        let mut unsent = Vec::from_iter(std::mem::take(&mut self.batch).into_values());
+        for Change { key, commands, outcome, .. } in &mut unsent {
+            if let Some(Outcome::Collection(kind)) = *outcome {
+                commands.add_command(key, &[length_command(Some(kind)), key]);
+            }
         }
-        self.progress.check_interrupt()?;
-        let batch = std::mem::replace(&mut self.batch, Batch::for_one_transaction());
-        let Some(results) = self.commit(&batch, Some(self.marker.next()))? else {
-            self.doubtful.extend(batch.writes.into_iter().map(|write| write.key));
-            return Ok(());
-        };
-        for (key, result) in keys_of_commands(&batch).zip(results) {
-            match result {
-                Reply::Error(error) => self.note_refusal(key, &error)?,
-                Reply::Array(claimed) if claimed.is_empty() => self.warn_of_pending(key),
-                _ => {}
+        let mut keys_max = if self.link.is_apexkv { unsent.len() } else { REDIS_WATCHED_MAX };
+        while !unsent.is_empty() {
+            self.progress.check_interrupt()?;
+            let mut changes = unsent.split_off(unsent.len().saturating_sub(keys_max));
+            match self.commit(&mut changes, Some(self.marker.next()))? {
+                Attempt::Applied(results) => self.record(&changes, results.as_deref())?,
+                // Among many keys with short TTLs, one would expire during each attempt.
+                Attempt::Aborted => {
+                    keys_max = (changes.len() / 2).max(1);
+                    unsent.append(&mut changes);
+                }
+                Attempt::Needless => {}
             }
         }
         Ok(())
+    }
+
+    /// Enters applied changes into the ledger. Where the results do not tell what a key is now, reads that key.
+    fn record(&mut self, changes: &[Change], mut results: Option<&[Reply]>) -> Result<(), Stop> {
+        let version = self.marker_version()?;
+        let mut unknown = Vec::new();
+        for change in changes {
+            let replies = results.as_mut().and_then(|results| results.split_off(..change.command_count()));
+            let has_succeeded = self.check_replies(&change.key, replies)?;
+            // Redis refuses no SET and no DEL that it has queued.
+            let is_certain = has_succeeded || (replies.is_none() && !self.link.is_apexkv);
+            match (change.outcome, replies.and_then(|replies| replies.last()?.int())) {
+                (Some(Outcome::Absent), _) if is_certain => self.enter(change, version, None),
+                (Some(Outcome::String(digest)), _) if is_certain => self.enter(change, version, Some(digest)),
+                (Some(Outcome::Collection(kind)), Some(length)) if has_succeeded => {
+                    self.enter(change, version, Some(collection_digest(kind, length)));
+                }
+                _ => unknown.push(change),
+            }
+        }
+        let stamps = self.stamps(self.database, &Vec::from_iter(unknown.iter().map(|change| &change.key)))?;
+        for change in unknown {
+            self.enter(change, version, stamps.get(&change.key).map(|stamp| stamp.digest));
+        }
+        Ok(())
+    }
+
+    /// A key without a digest is absent.
+    fn enter(&mut self, change: &Change, version: u64, digest: Option<u32>) {
+        match digest {
+            Some(digest) => {
+                self.ledger.enter(self.database, &change.key, Claim::Written, Stamp { version, digest }, change.expiry)
+            }
+            None => self.ledger.forget(self.database, &change.key),
+        }
+    }
+
+    /// Returns the version of the last transaction. If the marker is gone, the next transaction fails.
+    fn marker_version(&mut self) -> Result<u64, Stop> {
+        if !self.link.is_apexkv {
+            return Ok(0);
+        }
+        let replies = self.link.require_each(self.marker_database, b"KEYVERSION", &[&self.marker.key])?;
+        Ok(replies[0].int().unwrap_or(0).unsigned_abs())
+    }
+
+    /// Returns the stamps of those keys that exist.
+    pub(super) fn stamps(&mut self, database: u32, keys: &[impl AsRef<[u8]>]) -> Result<BTreeMap<Bytes, Stamp>, Stop> {
+        let keys = Vec::from_iter(keys.iter().map(AsRef::as_ref));
+        let is_apexkv = self.link.is_apexkv;
+        self.link.retry(|server| {
+            server.select(database)?;
+            stamps::read(server, &keys, is_apexkv)
+        })
+    }
+
+    /// Returns whether all commands for a key are known to have succeeded. Otherwise the key is copied again.
+    fn check_replies(&mut self, key: &[u8], replies: Option<&[Reply]>) -> Result<bool, Stop> {
+        let Some(replies) = replies else {
+            self.doubtful.insert(key.to_vec());
+            return Ok(false);
+        };
+        // This is the reply to an XCLAIM that has found no entry.
+        if replies.contains(&Reply::Array(Vec::new())) {
+            self.note_flaw(key, DANGLING_ENTRIES);
+        }
+        let Some(error) = replies.iter().find_map(Reply::error) else { return Ok(true) };
+        self.note_refusal(key, error)?;
+        Ok(false)
     }
 
     fn note_refusal(&mut self, key: &[u8], error: &str) -> Result<(), Stop> {
@@ -167,19 +305,29 @@ impl Writer {
         Ok(())
     }
 
-    fn warn_of_pending(&mut self, key: &[u8]) {
-        if !self.has_warned_of_pending {
-            self.has_warned_of_pending = true;
-            let key = quote(self.database, key);
-            self.warn(&format!("pending entries are left out while their stream lacks the entry, as in the {key}"));
+    fn note_flaw(&mut self, key: &[u8], flaw: &'static str) {
+        self.flawed_streams.entry((self.database, key.to_vec())).or_default().insert(flaw);
+    }
+
+    fn forget_flaws(&mut self, key: &[u8]) {
+        if !self.flawed_streams.is_empty() {
+            self.flawed_streams.remove(&(self.database, key.to_vec()));
         }
     }
 
-    /// Runs a command that concerns no key. Returns `None` if it has run, but its reply is lost.
+    pub(super) fn caveats(&self) -> Vec<String> {
+        let with_example = |flaw| {
+            let ((database, key), _) = self.flawed_streams.iter().find(|(_, flaws)| flaws.contains(flaw))?;
+            Some(format!("{flaw}, as in the {}", quote(*database, key)))
+        };
+        [DANGLING_ENTRIES, RELEASED_ENTRIES].into_iter().filter_map(with_example).collect()
+    }
+
+    /// Runs a command that the ledger does not cover. Returns `None` if it has run, but its reply is lost.
     pub(super) fn run(&mut self, args: &[&[u8]]) -> Result<Option<Reply>, Stop> {
-        let mut batch = Batch::for_one_transaction();
-        batch.add_command(b"", args);
-        let results = self.commit(&batch, Some(self.marker.next()))?;
+        let mut change = Change::new(b"", Expiry::Never);
+        change.commands.add_command(b"", args);
+        let results = self.commit_unchecked(vec![change], Some(self.marker.next()))?;
         Ok(results.and_then(|results| results.into_iter().next()))
     }
 
@@ -190,113 +338,64 @@ impl Writer {
 
     /// Changes only the marker. `None` deletes it.
     pub(super) fn set_marker(&mut self, value: Option<Bytes>) -> Result<(), Stop> {
-        self.commit(&Batch::for_one_transaction(), value).map(drop)
+        self.commit_unchecked(Vec::new(), value).map(drop)
     }
 
-    /// Applies a batch exactly once, and changes the marker to `next`. Returns the results of the batch's commands,
-    /// unless they were lost with a connection.
-    fn commit(&mut self, batch: &Batch, next: Option<Bytes>) -> Result<Option<Vec<Reply>>, Stop> {
-        let transaction = Transaction {
-            batch,
+    /// Like [`Writer::commit`], for changes that depend only on the marker.
+    fn commit_unchecked(&mut self, mut changes: Vec<Change>, next: Option<Bytes>) -> Result<Option<Vec<Reply>>, Stop> {
+        loop {
+            if let Attempt::Applied(results) = self.commit(&mut changes, next.clone())? {
+                return Ok(results);
+            }
+        }
+    }
+
+    /// Applies changes at most once, and with them changes the marker to `next`.
+    fn commit(&mut self, changes: &mut Vec<Change>, next: Option<Bytes>) -> Result<Attempt, Stop> {
+        let mut transaction = Transaction {
+            changes,
+            ledger: &mut self.ledger,
+            is_apexkv: self.link.is_apexkv,
             database: self.database,
             marker: &self.marker,
             marker_database: self.marker_database,
             next: next.as_deref(),
+            is_in_doubt: false,
         };
-        let results = self.link.retry(|server| transaction.run(server))?;
-        self.marker.advance(next);
-        Ok(results)
-    }
-}
-
-fn keys_of_commands(batch: &Batch) -> impl Iterator<Item = &[u8]> {
-    batch.writes.iter().flat_map(|write| std::iter::repeat_n(&write.key[..], write.commands))
-}
-
-/// A batch, with the change of the marker.
-struct Transaction<'a> {
-    batch: &'a Batch,
-    database: u32,
-    marker: &'a Marker,
-    marker_database: u32,
-    next: Option<&'a [u8]>,
-}
-
-impl Transaction<'_> {
-    fn run(&self, server: &mut Server<'_>) -> Result<Option<Vec<Reply>>, Stop> {
-        loop {
-            server.select(self.marker_database)?;
-            server.require(&[b"WATCH", &self.marker.key])?;
-            let found = server.require(&[b"GET", &self.marker.key])?.bytes();
-            if self.marker.judge(found.as_deref(), self.next)? == BatchState::Applied {
-                server.require(&[b"UNWATCH"])?;
-                return Ok(None);
-            }
-            // These two are not pipelined: if one failed, the writes would run elsewhere, or without the condition.
-            server.select(self.database)?;
-            server.require(&[b"MULTI"])?;
-            if let Some(results) = self.execute(server)? {
-                return Ok(Some(results));
-            }
+        let attempt = self.link.retry(|server| transaction.run(server))?;
+        if let Attempt::Applied(_) = attempt {
+            self.marker.advance(next);
         }
-    }
-
-    /// Returns `None` if the marker has changed since the WATCH.
-    fn execute(&self, server: &mut Server<'_>) -> Result<Option<Vec<Reply>>, Stop> {
-        let marker_database = self.marker_database.to_string();
-        let database = self.database.to_string();
-        let mut closing: Vec<Vec<&[u8]>> = match self.next {
-            Some(value) => vec![vec![b"SET", &self.marker.key, value]],
-            None => vec![vec![b"DEL", &self.marker.key]],
-        };
-        if self.database != self.marker_database {
-            closing.insert(0, vec![b"SELECT", marker_database.as_bytes()]);
-            closing.push(vec![b"SELECT", database.as_bytes()]);
-        }
-        let mut tail = Vec::new();
-        for command in &closing {
-            encode(&mut tail, command);
-        }
-        encode(&mut tail, &[b"EXEC"]);
-        server.send(&self.batch.bytes)?;
-        server.send(&tail)?;
-        for key in keys_of_commands(self.batch).chain(std::iter::repeat_n(&b""[..], closing.len())) {
-            if let Reply::Error(error) = server.receive()? {
-                let subject =
-                    if key.is_empty() { "a write".to_owned() } else { format!("the {}", quote(self.database, key)) };
-                return Err(refused(server.role(), subject.as_bytes(), &error));
-            }
-        }
-        let results = match server.receive()? {
-            Reply::Array(results) => results,
-            Reply::Error(error) => return Err(refused(server.role(), b"a batch of writes", &error)),
-            _ => return Ok(None),
-        };
-        match results.iter().rev().take(closing.len()).find_map(Reply::error) {
-            Some(error) => Err(refused(server.role(), b"the marker of the move", error)),
-            None => Ok(Some(results)),
-        }
+        Ok(attempt)
     }
 }
 
 impl Sink for Writer {
     fn store(&mut self, record: Record) -> Result<(), Stop> {
         if let Some(objection) = self.capacity.as_ref().and_then(|capacity| capacity.objection(&record)) {
-            return self.skip(&quote(self.database, &record.key), &objection);
+            return self.skip(&record.key, &quote(self.database, &record.key), &objection);
         }
-        let Record { key, ttl_ms, is_first, is_last, mut contents, .. } = record;
-        let start = self.batch.bytes.len();
-        match &mut contents {
-            Contents::String(value) => self.batch.add_string(key.clone(), value, ttl_ms, Origin::Server),
+        let change = self.change(&record.key);
+        let earlier_parts = if record.is_first { Expiry::Never } else { change.expiry };
+        let expiry = earlier_parts.max(Expiry::of(&record));
+        change.expiry = expiry;
+        let Record { key, ttl_ms, is_first, is_last, contents, .. } = record;
+        if is_first {
+            self.forget_flaws(&key);
+        }
+        let is_stream = matches!(contents, Contents::Collection(Kind::Stream, _));
+        let bytes = match contents {
+            Contents::String(value) => self.add(&key, Outcome::String(string_digest(&value)), |batch| {
+                batch.add_string(key.clone(), &value, ttl_ms, Origin::Server);
+            }),
             Contents::Collection(kind, elements) => {
-                self.drop_unknown_counters(elements);
                 let part = Part { is_first, is_last, offset: if is_first { 0 } else { self.offset } };
-                self.offset = self.batch.add_part(&key, *kind, elements, part, ttl_ms, Origin::Server);
+                self.add_part(&key, kind, elements, part, ttl_ms)
             }
-        }
-        self.note_size(&key, start, is_first);
+        };
+        self.note_size(&key, bytes, is_first);
         if is_last {
-            self.stored.insert(key, matches!(contents, Contents::Collection(Kind::Stream, _)));
+            self.stored.insert(key, StoredKey { is_stream, expiry, bytes: self.key_bytes });
         }
         self.flush_if_full()
     }
@@ -305,7 +404,7 @@ impl Sink for Writer {
         self.delete(key)
     }
 
-    fn skip(&mut self, quoted: &str, reason: &str) -> Result<(), Stop> {
+    fn skip(&mut self, _: &[u8], quoted: &str, reason: &str) -> Result<(), Stop> {
         Err(Stop::failed(format!("the {quoted} cannot be copied: {reason}")))
     }
 
