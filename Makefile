@@ -433,10 +433,11 @@ queue-tests: $(if $(NEW),,build)
 	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
 
 move-test: $(if $(NEW),,build) bullmq
-	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && $(USE_BOTH_REDIS) \
+	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && \
+	valkey=$(or $(VALKEY_SERVER),$$($(LOCATE) valkey-server)) && $(USE_BOTH_REDIS) \
 	NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/bench:tests/external/queues \
 	python3 -B tests/external/moving/moving.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --redis-8 "$$newer" \
-	--etcd $(ETCD) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
+	--valkey "$$valkey" --etcd $(ETCD) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
 restart-test: $(if $(NEW),,build)
 	@$(if $(filter redis-restarts redis-kills,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \

@@ -1,20 +1,37 @@
 """Runs `apexkv-client move`."""
 
 import json
+import os
+import re
 import subprocess
 
 from measuring import Object
-from processes import TIMEOUT_SECONDS, Failure
+from processes import TIMEOUT_SECONDS, Failure, output
 from stores import ApexKV
+
+
+def move_environment(cluster: ApexKV) -> dict[str, str]:
+    """Keeps the undo files in the scratch folder."""
+    return {**os.environ, "XDG_STATE_HOME": str(cluster.scratch.folder), "TMPDIR": str(cluster.scratch.folder)}
 
 
 def expect_move(cluster: ApexKV, words: str, code: int = 0, text: str = "") -> str:
     """Runs `move` to its end, and returns all that it printed."""
-    done = subprocess.run([*cluster.client, "move", *words.split()], capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
+    command = [*cluster.client, "move", *words.split()]
+    done = subprocess.run(command, env=move_environment(cluster), capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
     printed = done.stdout + done.stderr
     if done.returncode != code or text not in printed:
         raise Failure(f"move {words} exited with {done.returncode}, not {code} with {text!r}: {printed}")
     return printed
+
+
+def undo_commands(printed: str) -> list[str]:
+    """The commands with which a move has said that its saved keys come back."""
+    return list(dict.fromkeys(re.findall(r"^  (\S.*/undo-.*)$", printed, re.MULTILINE)))
+
+
+def run_printed(cluster: ApexKV, command: str) -> str:
+    return output(["env", f"XDG_STATE_HOME={cluster.scratch.folder}", f"TMPDIR={cluster.scratch.folder}", "sh", "-c", command])
 
 
 class RunningMove:
@@ -23,7 +40,8 @@ class RunningMove:
     def __init__(self, cluster: ApexKV, words: str) -> None:
         self.scratch = cluster.scratch
         self.file = self.scratch.new_folder("move") / "cut-over"
-        self.process = self.scratch.start([*cluster.client, "move", "copy", *words.split(), "--cut-over-on", self.file])
+        command = [*cluster.client, "move", "copy", *words.split(), "--cut-over-on", self.file]
+        self.process = self.scratch.start(command, move_environment(cluster))
 
     def wait_printed(self, text: str, times: int = 1) -> None:
         self.scratch.wait_for(f"the move to print {text}", lambda: self.process.log.read_text().count(text) >= times)

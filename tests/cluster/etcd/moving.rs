@@ -5,6 +5,7 @@ use super::{Etcd, attempt, below, call, named, pair, refusal, resumes, revision,
 use crate::comparison::faults::kill_leader;
 use crate::transfer::running_move::{RunningMove, expect_move};
 use apexkv_chaos::etcd::{Client, decode, list, number};
+use apexkv_kit::wait_until;
 use serde_json::json;
 
 /// A sole voter needs no long election timeout, and starts sooner without one.
@@ -116,6 +117,28 @@ fn a_move_with_a_prefix_revokes_only_the_leases_of_its_keys() {
     }
     running.cut_over();
     assert_eq!([1, 2].map(|lease| granted_ttl(&mut etcd.gateway(0), lease)), [900, 0]);
+}
+
+#[test]
+fn a_move_neither_revokes_nor_overwrites_the_key_of_another_client() {
+    let other = single_node().start();
+    let etcd = single_node().start();
+    let mut old = other.gateway(0);
+    put_leased(&mut old, "lock/a", 1);
+    put_leased(&mut old, "lock/b", 2);
+    let running = RunningMove::start(&etcd.cluster, &format!("--from etcd://{} --no-fence", other.addresses[0]));
+    let mut new = etcd.gateway(0);
+    call(&mut new, "kv/put", &with(pair("lock/early", ""), "lease", 1));
+    for lease in [1, 2] {
+        call(&mut old, "lease/revoke", &json!({"ID": lease}));
+    }
+    wait_until("the second lease is revoked", || {
+        granted_ttl(&mut new, 2) == 0 && !waiters(&mut new).contains("lock/a")
+    });
+    call(&mut old, "kv/put", &pair("lock/early", ""));
+    running.create_file();
+    running.expect_end(1, "too early");
+    assert_eq!(waiters(&mut new), "lock/early=1");
 }
 
 #[test]

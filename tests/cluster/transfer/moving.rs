@@ -11,6 +11,7 @@ use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
 use serde_json::Value;
 use std::io::Write;
+use std::process::Command;
 use std::thread::{self, JoinHandle};
 
 const ALL_TYPES: &str = "SET text a; SET session a EX 9000; RPUSH list a b; SADD set a b; ZADD ranks 0.1 a; \
@@ -159,6 +160,61 @@ fn a_broken_feed_begins_a_new_pass_and_a_restarted_source_ends_the_move() {
     running.expect_end(1, "has restarted");
     expect_move(&cluster, &format!("copy --from redis://{} --replace", proxy.address), 1, "may be the only copy");
     assert_eq!(replies(&cluster, &["MGET a b c"]), "[[nil 1 1]]");
+}
+
+#[test]
+fn a_key_that_both_sides_write_ends_the_move() {
+    let (_other, url, mut redis) = other_server("PING");
+    let cluster = Cluster::single(&[]);
+    for (key, early, left) in [("a", "LPOP a", "[[]]"), ("b", "LSET b 0 taken", "[[taken]]")] {
+        run_all(&mut redis, &format!("RPUSH {key} first"));
+        let running = RunningMove::start(&cluster, &format!("--from {url} --prefix {key} --no-fence"));
+        replies(&cluster, &[early]);
+        run_all(&mut redis, &format!("RPUSH {key} second"));
+        running.create_file();
+        running.expect_end(1, &format!("too early: it has changed the key '{key}'"));
+        assert_eq!(replies(&cluster, &[&format!("LRANGE {key} 0 -1")]), left);
+    }
+}
+
+#[test]
+fn a_move_keeps_the_keys_of_others_and_catches_up_with_a_resting_key() {
+    let (_other, url, mut redis) = other_server("SETRANGE large 999999 a; SETRANGE deleted 999999 a");
+    let cluster = Cluster::single(&[]);
+    let running = RunningMove::start(&cluster, &format!("--from {url}"));
+    replies(&cluster, &["SET order paid"]);
+    run_all(&mut redis, "DEL deleted");
+    // These writes keep the source from being quiet.
+    wait_until("the deletion", || {
+        run_all(&mut redis, "SETRANGE large 0 b");
+        replies(&cluster, &["EXISTS deleted"]) == "[0]"
+    });
+    run_all(&mut redis, "SETRANGE large 0 c; SELECT 1; SET order other");
+    running.create_file();
+    running.expect_end(0, "Kept 1 key");
+    assert_eq!(replies(&cluster, &["GET order", "GETRANGE large 0 0"]), "[paid c]");
+}
+
+#[test]
+fn the_printed_commands_bring_back_what_a_move_has_replaced() {
+    let (_original, original_url, mut redis) = other_server(ALL_TYPES);
+    run_all(&mut redis, &format!("RPUSH long{}; HSET \u{1} \u{2} \u{3}", " item".repeat(2_500)));
+    assert!(matches!(redis.call(&["FUNCTION", "LOAD", LIBRARY]), Ok(Reply::Text(_))));
+    let (other, other_url, _) = other_server("SET text other");
+    let (cluster, url, _) = other_server("PING");
+    expect_move(&cluster, &format!("copy --from {original_url}"), 0, "Copied 10 keys");
+    for (caller, route) in [(&cluster, format!("--from {other_url}")), (&other, format!("--to {url}"))] {
+        let printed = expect_move(caller, &format!("copy {route} --replace -o json"), 0, "and overwrites 1 key");
+        assert_eq!(replies(&cluster, &["KEYS *", "FUNCTION LIST"]), "[[text] []]");
+        let done: Value = serde_json::from_str(printed.lines().last().expect("it has ended")).expect("it is JSON");
+        for command in done["undo_commands"].as_array().expect("it is a list") {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", command.as_str().expect("it is text")]).env("APEXKV_TIMEOUT", "20s");
+            shell.env("XDG_STATE_HOME", cluster.scratch()).env("TMPDIR", cluster.scratch());
+            expect(output_of(&mut shell), 0, "");
+        }
+        expect_move(&cluster, &format!("verify --from {original_url}"), 0, "the same 10 keys");
+    }
 }
 
 #[test]

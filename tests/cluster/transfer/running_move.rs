@@ -15,7 +15,7 @@ const FIRST_PASS_TIMEOUT: Duration = Duration::from_secs(120);
 /// Returns `move` with these words, which spaces separate.
 pub(crate) fn move_command(cluster: &Cluster, words: &str) -> Command {
     let mut command = client(cluster, &["move"]);
-    command.args(words.split(' '));
+    command.args(words.split(' ')).env("XDG_STATE_HOME", cluster.scratch());
     command
 }
 

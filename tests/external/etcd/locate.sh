@@ -12,7 +12,8 @@ case ${2:-} in
     kubectl) package=kubernetes-client=1.34.3 variable=KUBECTL ;;
     redis-server) package=redis-server=7.2.11 variable=REDIS_SERVER ;;
     redis-8) package=redis-server=8.8.0 variable=REDIS_8_SERVER program=redis-server ;;
-    *) echo 'usage: locate.sh DIR biome|cargo-audit|docker-compose|etcdctl|helm|kube-apiserver|kubectl|redis-server|redis-8' >&2 && exit 2 ;;
+    valkey-server) package=valkey-server=9.1.0 variable=VALKEY_SERVER ;;
+    *) echo 'usage: locate.sh DIR biome|cargo-audit|docker-compose|etcdctl|helm|kube-apiserver|kubectl|redis-server|redis-8|valkey-server' >&2 && exit 2 ;;
 esac
 case $2 in
     # Each release has other rules.

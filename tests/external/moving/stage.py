@@ -1,4 +1,4 @@
-"""What each case of a move starts with: a cluster of three nodes, and the names of the other programs."""
+"""What each case of a move starts with: a cluster, and the names of the other programs."""
 
 import argparse
 import threading
@@ -21,9 +21,9 @@ def run_redis(port: int, commands: str) -> bytes:
 
 
 class Stage:
-    def __init__(self, scratch: Scratch, options: argparse.Namespace) -> None:
+    def __init__(self, scratch: Scratch, options: argparse.Namespace, nodes: int = 3) -> None:
         self.scratch, self.options = scratch, options
-        self.cluster = ApexKV(scratch, options.new, etcd_api=True)
+        self.cluster = ApexKV(scratch, options.new, nodes, flags=["--segment-bytes", "4MiB"], etcd_api=True)
         self.cluster.wait_ready()
         self.port = self.cluster.ports[self.cluster.leader()]
         run_redis(self.port, "FLUSHALL")

@@ -6,6 +6,9 @@ import threading
 
 from processes import HOST, TIMEOUT_SECONDS, Failure, Scratch
 
+# A switchboard counts the bytes of values that consist of this text.
+METERED = "metered."
+
 
 def shut_down(*connections: socket.socket) -> None:
     for connection in connections:
@@ -20,6 +23,7 @@ class Switchboard:
         self.lock = threading.Lock()
         self.connections: list[socket.socket] = []
         self.triggers: list[bytes] = []
+        self.metered_bytes = 0
         self.is_holding = threading.Event()
         self.is_released = threading.Event()
         threading.Thread(target=self.accept, args=[socket.create_server((HOST, self.port))], daemon=True).start()
@@ -40,6 +44,12 @@ class Switchboard:
     def wait_holding(self) -> None:
         if not self.is_holding.wait(TIMEOUT_SECONDS):
             raise Failure(f"no request has contained {self.triggers}")
+
+    def lose_reply(self) -> None:
+        """Sends the request that is held back, after its client has been cut off."""
+        with self.lock:
+            shut_down(*self.connections[::2])
+        self.is_released.set()
 
     def accept(self, listener: socket.socket) -> None:
         while True:
@@ -69,5 +79,6 @@ class Switchboard:
                     is_released = self.is_released
                     self.is_holding.set()
                     is_released.wait()
+                self.metered_bytes += data.count(METERED.encode()) * len(METERED)
                 receiver.sendall(data)
         shut_down(sender, receiver)

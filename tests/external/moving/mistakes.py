@@ -1,0 +1,152 @@
+"""Mistyped commands, and servers as people have them."""
+
+import json
+import stat
+import urllib.request
+from pathlib import Path
+
+from keyspaces import RedisKeys
+from moves import RunningMove, expect_move, run_printed, undo_commands
+from processes import HOST, output
+from resp import call
+from stage import Stage, require, run_redis
+from stores import info, version
+from terminal import copy_on_terminal
+
+LIBRARY = "#!lua name=shop\nredis.register_function('price', function() return 7 end)"
+
+
+def questions(stage: Stage) -> None:
+    """A terminal is asked about each sign of a mistake. A script that has a terminal goes on."""
+    port, _ = stage.start_redis()
+    side = f"--from redis://{HOST}:{port}"
+    run_redis(port, "SELECT 1; SET job 1")
+
+    def expect(result: tuple[int, str], code: int, text: str) -> None:
+        require(result[0] == code and text in result[1], f"the exit code is {code}, with {text!r}: {result}")
+
+    expect(copy_on_terminal(stage.cluster, f"{side}/0", ["n"]), 1, "has keys in database 1")
+    run_redis(port, "CONFIG SET maxmemory 5mb maxmemory-policy allkeys-lru")
+    expect(copy_on_terminal(stage.cluster, side, [""]), 1, "may make it evict")
+    run_redis(port, "CONFIG SET maxmemory 0")
+    run_redis(stage.port, "SET order paid")
+    expect(copy_on_terminal(stage.cluster, f"{side} --replace", ["n"]), 1, "deletes 1 key of database 0, such as the key 'order'")
+    no_folder = dict.fromkeys(["XDG_STATE_HOME", "TMPDIR"], __file__)
+    expect(copy_on_terminal(stage.cluster, f"{side} --replace", ["y", "n"], variables=no_folder), 1, "could not save the key 'order'")
+    require(call(stage.port, [["KEYS", "*"]]) == "order", "a declined move leaves the keys, and no marker")
+    expect(copy_on_terminal(stage.cluster, f"{side} --replace", ["y", "y"], variables=no_folder), 0, '"caveats":["--replace cannot')
+    expect(copy_on_terminal(stage.cluster, f"{side} --replace --timeout 1s", []), 0, "in 12s without an answer")
+    expect(copy_on_terminal(stage.cluster, f"{side} --replace --timeout 1s", [], typed_ahead="exit\n"), 0, "unless you press Ctrl-C")
+
+
+def undo_with_login(stage: Stage) -> None:
+    """The printed command brings back a database above 15, and a library. What cannot be saved is a caveat."""
+    port, _ = stage.start_redis("--databases", 32, "--save", "3600 1")
+    rights = "~* &* +@read +@connection +info +subscribe +eval_ro +function +config +del +@write +@transaction"
+    run_redis(port, f"ACL SETUSER mover on >hidden {rights}; SELECT 20; SET far 1; SELECT 0; SET near 1")
+    call(port, [["FUNCTION", "LOAD", LIBRARY], ["SET", "", "nameless"]])
+    run_redis(stage.port, "SET new 1")
+    for scope, caveat in (("/20 --into-db 0", "it refuses BGSAVE"), ("", "could not save the key ''")):
+        printed = expect_move(stage.cluster, f"copy --to redis://mover:hidden@{HOST}:{port}{scope} --replace")
+        done = json.loads(next(line for line in printed.splitlines() if '"done"' in line))
+        require(caveat in str(done["caveats"]) and "hidden" not in printed, f"there is a caveat, and no password: {printed}")
+        require(stat.S_IMODE(Path(done["undo_file"]).stat().st_mode) == 0o600, "only its owner reads the file")
+        (command,) = done["undo_commands"]
+        run_printed(stage.cluster, f"APEXKV_FROM_PASSWORD=hidden {command}")
+    require(run_redis(port, "EXISTS near; FCALL price 0; SELECT 20; EXISTS far") == b":1\r\n:7\r\n+OK\r\n:1\r\n", "all has come back")
+
+
+def running_save(stage: Stage) -> None:
+    """A save that has begun before the move does not count, and an AOF that is never synced is rewritten."""
+    run_redis(stage.port, "SET order paid")
+    port, redis = stage.start_redis("--save", "3600 1", "--rdb-key-save-delay", 3_000_000)
+    run_redis(port, "SET old 1; BGSAVE; CONFIG SET rdb-key-save-delay 0")
+    expect_move(stage.cluster, f"copy --to redis://{HOST}:{port} --replace", 0, '"caveats":[]')
+    redis.kill()
+    redis.start()
+    require(stage.scratch.wait_for("Redis", lambda: call(port, [["KEYS", "*"]])) == "order", "the file has the moved key")
+    port, _ = stage.start_redis("--appendonly", "yes", "--appendfsync", "no")
+    expect_move(stage.cluster, f"copy --to redis://{HOST}:{port}", 0, '"caveats":[]')
+    require(info(port)["aof_rewrites"] == "1", "the AOF is rewritten")
+
+
+def replica_fences(stage: Stage) -> None:
+    """A replica's address that leads to another server is a caveat. The way back unfences the replica of a restarted primary."""
+    port, primary = stage.start_redis("--repl-diskless-sync-delay", 0)
+    stranger, _ = stage.start_redis()
+    replica, _ = stage.start_redis("--replicaof", HOST, port)
+    hidden, _ = stage.start_redis("--replicaof", HOST, port, "--replica-announce-port", stranger)
+
+    def wait_linked() -> None:
+        stage.scratch.wait_for("the replicas", lambda: len({info(server)["master_replid"] for server in (port, replica, hidden)}) == 1)
+
+    def fences() -> list[str]:
+        return [call(server, [["CONFIG", "GET", "min-replicas-to-write"]]).split()[1] for server in (replica, stranger)]
+
+    wait_linked()
+    move = RunningMove(stage.cluster, f"--from redis://{HOST}:{port}").following()
+    move.file.touch()
+    move.expect_end(0, f'"caveats":["the replica {HOST}:{stranger} is not fenced')
+    require(fences() == ["99", "0"], "only the replica is fenced")
+    primary.kill()
+    primary.start()
+    wait_linked()
+    expect_move(stage.cluster, f"copy --to redis://{HOST}:{port}")
+    require(fences() == ["0", "0"], "the replica is unfenced")
+
+
+def self_signed_certificate(stage: Stage) -> None:
+    """A self-signed certificate works if --from-cacert names that very certificate, until it expires."""
+    folder = stage.scratch.new_folder("certificates")
+    for name in ("own", "other"):
+        request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=redis".split()
+        output([*request, "-keyout", folder / f"{name}.key", "-out", folder / f"{name}.pem"])
+    output(["openssl", "x509", "-in", folder / "own.pem", "-signkey", folder / "own.key", "-days", 0, "-out", folder / "expired.pem"])
+    tls_port = stage.scratch.port()
+    files = ["--tls-cert-file", folder / "own.pem", "--tls-key-file", folder / "own.key"]
+    port, _ = stage.start_redis("--tls-port", tls_port, "--tls-auth-clients", "no", *files)
+    side = f"--from rediss://{HOST}:{tls_port} --from-cacert"
+    expect_move(stage.cluster, f"copy {side} {folder}/own.pem")
+    expect_move(stage.cluster, f"check {side} {folder}/other.pem", 4, "name a self-signed one in --from-cacert")
+    run_redis(port, f"CONFIG SET tls-cert-file {folder}/expired.pem")
+    stage.scratch.wait_for("the expiry", lambda: expect_move(stage.cluster, f"check {side} {folder}/expired.pem", 4, "certificate expired"))
+
+
+def released_entries(stage: Stage) -> None:
+    """An entry that XNACK has released can be claimed at once, and is a caveat. A Redis Cluster is no target."""
+    port, _ = stage.start_redis(program=stage.options.redis_8)
+    run_redis(port, "XADD jobs 1-1 a 1; XADD jobs 2-1 a 1; XGROUP CREATE jobs all 0; XREADGROUP GROUP all ann STREAMS jobs >")
+    move = RunningMove(stage.cluster, f"--from redis://{HOST}:{port}").following()
+    run_redis(port, "XNACK jobs all FAIL IDS 1 1-1; XNACK jobs all FATAL IDS 1 2-1")
+    move.file.touch()
+    move.expect_end(0, '"caveats":["consumer groups differ')
+    require(call(stage.port, [["XAUTOCLAIM", "jobs", "all", "bob", 3_600_000, 0]]) == "0-0 1-1 a 1 2-1 a 1", "the entries can be claimed")
+    shard, _ = stage.start_redis("--cluster-enabled", "yes", "--cluster-port", stage.scratch.port())
+    expect_move(stage.cluster, f"copy --to redis://{HOST}:{shard}", 1, "name a Redis without cluster mode")
+
+
+def etcd_v2_keys(stage: Stage) -> None:
+    """`check` warns of v2 keys. A move of etcd's keys saves the collections and TTLs that it deletes in the cluster."""
+    etcd = stage.start_etcd(1)
+    etcd.nodes[0].kill()
+    etcd.nodes[0].environment["ETCD_ENABLE_V2"] = "true"
+    etcd.nodes[0].start()
+    etcd.wait_ready()
+    address = f"{HOST}:{etcd.etcd_ports[0]}"
+    require("v2" not in expect_move(stage.cluster, f"check --from etcd://{address}"), "an empty v2 store is no warning")
+    # Later releases have no v2 API.
+    if version(stage.options.etcd).startswith(("3.4.", "3.5.")):
+        request = urllib.request.Request(f"http://{address}/v2/keys/service/leader", b"value=a", method="PUT")
+        urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
+        expect_move(stage.cluster, f"check --from etcd://{address}", 0, "has keys of etcd's v2 API")
+
+    stage.etcdctl(etcd.etcd_ports[0], "put pod 1")
+    run_redis(stage.port, "RPUSH jobs a b; SET session a EX 9000")
+    before = RedisKeys(stage.port).contents()
+    (command,) = undo_commands(expect_move(stage.cluster, f"copy --from etcd://{address} --replace"))
+    require(run_redis(stage.port, "DEL pod; DBSIZE") == b":1\r\n:0\r\n", "the move has replaced the keys")
+    run_printed(stage.cluster, command)
+    require(RedisKeys(stage.port).contents() == before, "the keys have come back")
+
+
+CASES = [questions, undo_with_login, running_save, replica_fences, self_signed_certificate, released_entries, etcd_v2_keys]
