@@ -95,6 +95,9 @@ class GeneratedMove:
             for event in self.plan.events:
                 getattr(self, event)()
                 self.catch_up()
+            # Only the cut-over ends the rest of this key.
+            self.source.put("app:resting", "changed")
+            self.catch_up()
             # From here on, the tool may fail.
             self.stage.scratch.processes.remove(self.move.process)
             getattr(self, self.plan.ending)()
@@ -109,6 +112,7 @@ class GeneratedMove:
         plan = self.plan
         self.source.fill("app:")
         self.source.put("app:stale", "1")
+        self.source.put("app:resting", "r" * LARGE_BYTES)
         if plan.target_has == "rehearsal":
             RunningMove(self.cluster, f"{self.route} {self.fence_flag()}").following().cut_over()
             expect_move(self.cluster, "unfence" if plan.is_way_back else f"unfence --from {self.url}")
