@@ -198,6 +198,8 @@ fn a_move_keeps_the_keys_of_others_and_catches_up_with_a_resting_key() {
 #[test]
 fn the_printed_commands_bring_back_what_a_move_has_replaced() {
     let (_original, original_url, mut redis) = other_server(ALL_TYPES);
+    // TTLs stand still in a file, so `verify` would depend on the speed of the test.
+    run_all(&mut redis, "PERSIST session; HPERSIST hash FIELDS 1 a");
     run_all(&mut redis, &format!("RPUSH long{}; HSET \u{1} \u{2} \u{3}", " item".repeat(2_500)));
     assert!(matches!(redis.call(&["FUNCTION", "LOAD", LIBRARY]), Ok(Reply::Text(_))));
     let (other, other_url, _) = other_server("SET text other");

@@ -10,7 +10,8 @@ from moves import RunningMove, expect_move, run_printed, undo_commands
 from processes import HOST, output
 from resp import call
 from stage import Stage, require, run_redis
-from stores import info, version
+from stores import ApexKV, info, version
+from switchboard import Switchboard
 from terminal import copy_on_terminal
 
 LIBRARY = "#!lua name=shop\nredis.register_function('price', function() return 7 end)"
@@ -54,6 +55,23 @@ def undo_with_login(stage: Stage) -> None:
         (command,) = done["undo_commands"]
         run_printed(stage.cluster, f"APEXKV_FROM_PASSWORD=hidden {command}")
     require(run_redis(port, "EXISTS near; FCALL price 0; SELECT 20; EXISTS far") == b":1\r\n:7\r\n+OK\r\n:1\r\n", "all has come back")
+
+
+def racing_cache_entry(stage: Stage) -> None:
+    """ApexKV gets a string with a TTL without a WATCH. A write just before that transaction stands all the same."""
+    other = ApexKV(stage.scratch, stage.options.new, 1)
+    other.wait_ready()
+    board = Switchboard(stage.scratch, other.ports[0])
+    run_redis(stage.port, "SET session old EX 9000")
+    move = RunningMove(stage.cluster, f"--to redis://{HOST}:{board.port} --replace").following()
+    board.hold_at(b"racing")
+    run_redis(stage.port, "SET session racing EX 9000")
+    board.wait_holding()
+    run_redis(other.ports[0], "SET session early")
+    board.is_released.set()
+    move.file.touch()
+    move.expect_end(1, "too early")
+    require(call(other.ports[0], [["GET", "session"]]) == "early", "the early write stands")
 
 
 def running_save(stage: Stage) -> None:
@@ -149,4 +167,5 @@ def etcd_v2_keys(stage: Stage) -> None:
     require(RedisKeys(stage.port).contents() == before, "the keys have come back")
 
 
-CASES = [questions, undo_with_login, running_save, replica_fences, self_signed_certificate, released_entries, etcd_v2_keys]
+CASES = [questions, undo_with_login, racing_cache_entry, running_save, replica_fences]
+CASES += [self_signed_certificate, released_entries, etcd_v2_keys]

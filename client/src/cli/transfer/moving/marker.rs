@@ -21,7 +21,7 @@ pub(super) fn key(prefix: &[u8]) -> Bytes {
     [prefix, SUFFIX].concat()
 }
 
-/// Returns a key in the scope that nothing writes, so that deleting it changes nothing.
+/// Returns a key in the scope that is absent between transactions, so that deleting it changes nothing.
 pub(super) fn absent_key(prefix: &[u8]) -> Bytes {
     [prefix, b"\0absent", SUFFIX].concat()
 }

@@ -15,6 +15,8 @@ pub(super) enum Outcome {
     Absent,
     /// With its digest.
     String(u32),
+    /// A string with this digest, unless the key existed before. The change needs no WATCH.
+    CacheEntry(u32),
     /// The last command of the change returns its length.
     Collection(Kind),
 }
@@ -74,11 +76,16 @@ impl Transaction<'_> {
         }
     }
 
+    fn needs_watch(&self, change: &Change) -> bool {
+        let may_change = self.ledger.expiry(self.database, &change.key) == Expiry::Fields;
+        !may_change && !matches!(change.outcome, Some(Outcome::CacheEntry(_)))
+    }
+
     fn attempt(&mut self, server: &mut Server<'_>) -> Result<Attempt, Stop> {
         let checked = self.changes.iter().filter(|change| change.outcome.is_some());
-        let keys = Vec::from_iter(checked.map(|change| &change.key[..]));
+        let keys = Vec::from_iter(checked.clone().map(|change| &change.key[..]));
         let mut watch: Vec<&[u8]> = vec![b"WATCH"];
-        watch.extend(keys.iter().filter(|key| self.ledger.expiry(self.database, key) != Expiry::Fields));
+        watch.extend(checked.filter(|change| self.needs_watch(change)).map(|change| &change.key[..]));
         server.select(self.database)?;
         if watch.len() > 1 {
             server.require(&watch)?;

@@ -40,6 +40,10 @@ pub(super) struct Writer {
     progress: Progress,
     database: u32,
     batch: BTreeMap<Bytes, Change>,
+    /// The second transaction of the batch; see [`Writer::add_cache_entry`].
+    cache_entries: BTreeMap<Bytes, Change>,
+    /// A key in the scope that exists only within that transaction.
+    scratch_key: Bytes,
     batch_bytes: usize,
     /// The offset of the next part of the current key, and the bytes of its parts so far.
     offset: u64,
@@ -70,6 +74,8 @@ impl Writer {
             progress: progress.clone(),
             database,
             batch: BTreeMap::new(),
+            cache_entries: BTreeMap::new(),
+            scratch_key: marker::absent_key(&route.scope.prefix),
             batch_bytes: 0,
             ledger: Ledger::default(),
             offset: 0,
@@ -85,6 +91,7 @@ impl Writer {
     /// Forgets what an abandoned pass or round has left.
     pub(super) fn reset(&mut self) {
         self.batch.clear();
+        self.cache_entries.clear();
         self.batch_bytes = 0;
         self.stored.clear();
         self.doubtful.clear();
@@ -105,6 +112,7 @@ impl Writer {
     }
 
     fn change(&mut self, key: &[u8]) -> &mut Change {
+        self.cache_entries.remove(key);
         self.batch.entry(key.to_vec()).or_insert_with(|| Change::new(key, self.ledger.expiry(self.database, key)))
     }
 
@@ -116,6 +124,26 @@ impl Writer {
         write(&mut change.commands);
         let bytes = change.commands.bytes.len() - start;
         self.batch_bytes += bytes;
+        bytes
+    }
+
+    /// Adds a string with a TTL for ApexKV, and returns the size of the commands.
+    ///
+    /// ApexKV takes a string that is stored with NX or under WATCH for a lock, and never evicts it. So the watching
+    /// transaction only deletes the old value. A second transaction creates the key with COPY, which overwrites nothing.
+    fn add_cache_entry(&mut self, key: &[u8], value: &[u8], ttl_ms: Option<u64>) -> usize {
+        self.batch.remove(key);
+        if self.ledger.contains(self.database, key) {
+            self.add(key, Outcome::Absent, |batch| batch.add_command(key, &[b"DEL", key]));
+        }
+        let mut change = Change::new(key, Expiry::Key);
+        change.outcome = Some(Outcome::CacheEntry(string_digest(value)));
+        change.commands.add_string(self.scratch_key.clone(), value, ttl_ms, Origin::Server);
+        change.commands.add_command(key, &[b"COPY", &self.scratch_key, key]);
+        change.commands.add_command(key, &[b"DEL", &self.scratch_key]);
+        let bytes = change.commands.bytes.len();
+        self.batch_bytes += bytes;
+        self.cache_entries.insert(key.to_vec(), change);
         bytes
     }
 
@@ -193,7 +221,7 @@ impl Writer {
     }
 
     fn flush_if_full(&mut self) -> Result<(), Stop> {
-        if self.batch.len() >= batch::WRITES_MAX || self.batch_bytes >= batch::BYTES_MAX {
+        if self.batch.len() + self.cache_entries.len() >= batch::WRITES_MAX || self.batch_bytes >= batch::BYTES_MAX {
             self.flush()
         } else {
             Ok(())
@@ -202,7 +230,13 @@ impl Writer {
 
     pub(super) fn flush(&mut self) -> Result<(), Stop> {
         self.batch_bytes = 0;
-        let mut unsent = Vec::from_iter(std::mem::take(&mut self.batch).into_values());
+        for changes in [std::mem::take(&mut self.batch), std::mem::take(&mut self.cache_entries)] {
+            self.send(changes.into_values().collect())?;
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, mut unsent: Vec<Change>) -> Result<(), Stop> {
         for Change { key, commands, outcome, .. } in &mut unsent {
             if let Some(Outcome::Collection(kind)) = *outcome {
                 commands.add_command(key, &[length_command(Some(kind)), key]);
@@ -237,6 +271,9 @@ impl Writer {
             match (change.outcome, replies.and_then(|replies| replies.last()?.int())) {
                 (Some(Outcome::Absent), _) if is_certain => self.enter(change, version, None),
                 (Some(Outcome::String(digest)), _) if is_certain => self.enter(change, version, Some(digest)),
+                (Some(Outcome::CacheEntry(digest)), _) if matches!(replies, Some([_, Reply::Int(1), _])) => {
+                    self.enter(change, version, Some(digest));
+                }
                 (Some(Outcome::Collection(kind)), Some(length)) if has_succeeded => {
                     self.enter(change, version, Some(collection_digest(kind, length)));
                 }
@@ -245,7 +282,13 @@ impl Writer {
         }
         let stamps = self.stamps(self.database, &Vec::from_iter(unknown.iter().map(|change| &change.key)))?;
         for change in unknown {
-            self.enter(change, version, stamps.get(&change.key).map(|stamp| stamp.digest));
+            let found = stamps.get(&change.key).map(|stamp| stamp.digest);
+            if matches!(change.outcome, Some(Outcome::CacheEntry(digest)) if found != Some(digest)) {
+                // If another client has created the key first, the next copy reports the conflict.
+                self.doubtful.insert(change.key.clone());
+            } else {
+                self.enter(change, version, found);
+            }
         }
         Ok(())
     }
@@ -385,6 +428,9 @@ impl Sink for Writer {
         }
         let is_stream = matches!(contents, Contents::Collection(Kind::Stream, _));
         let bytes = match contents {
+            Contents::String(value) if ttl_ms.is_some() && self.link.is_apexkv => {
+                self.add_cache_entry(&key, &value, ttl_ms)
+            }
             Contents::String(value) => self.add(&key, Outcome::String(string_digest(&value)), |batch| {
                 batch.add_string(key.clone(), &value, ttl_ms, Origin::Server);
             }),
