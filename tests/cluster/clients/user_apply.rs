@@ -81,7 +81,8 @@ fn the_previous_secret_stays_valid_also_after_a_repetition_or_a_rollback() {
 fn stray_text_in_a_prefix_is_named_and_a_cr_ends_a_line() {
     let cluster = start_protected(Cluster::new(1));
     let read = |prefix: &str| Grant::named("read", prefix.as_bytes()).expect("a grant");
-    for prefix in [" a/", "a/ ", " ", "a/\t# shop", "a/ read:b/", "a/,read:b/", "'a/'", "a/\u{a0}", "a/\rb"] {
+    for prefix in [" a/", "a/ ", " ", "a/\t# shop", "a/#shop", "a/ read:b/", "a/,read:b/", "'a/'", "a/\u{a0}", "a/\rb"]
+    {
         describe(&cluster, "shop", FIRST, &format!("\nread:{prefix}\n"));
         let result = user_command(&cluster, &["apply", "users"]);
         assert!(result.code == Some(0) && result.err.contains("grants: line 2"), "{prefix:?}: {}", result.err);

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from keyspaces import BRIEF, DATABASE, LARGE_BYTES, MARKER, Contents, EtcdKeys, RedisKeys
+from keyspaces import BRIEF, DATABASE, LARGE_BYTES, Contents, EtcdKeys, RedisKeys
 from moves import RunningMove, expect_move, run_printed, undo_commands
 from plans import CONFLICTS, Plan
 from processes import HOST, Failure
@@ -224,8 +224,15 @@ class GeneratedMove:
 
     def write_slowly(self) -> None:
         self.application.stop()
-        for number in range(5):
+        deletes = self.plan.seed % 3 != 0
+        for number in range(8):
             self.source.put(f"app:slow:{number}", "1")
+        self.catch_up()
+        for number in range(8):
+            if deletes:
+                self.source.delete(f"app:slow:{number}")
+            else:
+                self.source.put(f"app:slow:{number}", "2")
             self.move.file.touch()
             time.sleep(0.5)
 
@@ -367,18 +374,6 @@ class GeneratedMove:
             self.wait_for("the replica", self.replica.is_linked)
         for command in undo_commands("".join(move.process.log.read_text() for move in self.runs)):
             if missing:
-                self.bring_back(command)
+                run_printed(self.cluster, command)
                 missing = lacking(self.target.contents(), missing)
         require(not missing, f"the values of others are there, or come back: {list(missing)[:5]}")
-
-    def bring_back(self, command: str) -> None:
-        try:
-            run_printed(self.cluster, command)
-        except Failure as refusal:
-            if "delete the marker of that move" not in str(refusal):
-                raise
-            marker = f"app:{MARKER}" if self.plan.scope == "prefix" else MARKER
-            self.target.delete(marker)
-            if isinstance(self.target, RedisKeys):
-                self.target.run(["DEL", marker], database=0)
-            run_printed(self.cluster, command)

@@ -1,6 +1,7 @@
 """Mistyped commands, and servers as people have them."""
 
 import json
+import signal
 import stat
 import urllib.request
 from pathlib import Path
@@ -9,7 +10,7 @@ from keyspaces import RedisKeys
 from moves import RunningMove, expect_move, run_printed, undo_commands
 from processes import HOST, output
 from resp import call
-from stage import Stage, require, run_redis
+from stage import Application, Stage, require, run_redis
 from stores import ApexKV, info, version
 from switchboard import Switchboard
 from terminal import copy_on_terminal
@@ -46,6 +47,7 @@ def undo_with_login(stage: Stage) -> None:
     rights = "~* &* +@read +@connection +info +subscribe +eval_ro +function +config +del +@write +@transaction"
     run_redis(port, f"ACL SETUSER mover on >hidden {rights}; SELECT 20; SET far 1; SELECT 0; SET near 1")
     call(port, [["FUNCTION", "LOAD", LIBRARY], ["SET", "", "nameless"]])
+    call(port, [["FUNCTION", "LOAD", LIBRARY.replace("shop", "huge").replace("price", "cost") + " " * 300_000]])
     run_redis(stage.port, "SET new 1")
     for scope, caveat in (("/20 --into-db 0", "it refuses BGSAVE"), ("", "could not save the key ''")):
         printed = expect_move(stage.cluster, f"copy --to redis://mover:hidden@{HOST}:{port}{scope} --replace")
@@ -94,6 +96,7 @@ def replica_fences(stage: Stage) -> None:
     stranger, _ = stage.start_redis()
     replica, _ = stage.start_redis("--replicaof", HOST, port)
     hidden, _ = stage.start_redis("--replicaof", HOST, port, "--replica-announce-port", stranger)
+    chained, _ = stage.start_redis("--replicaof", HOST, replica)
 
     def wait_linked() -> None:
         stage.scratch.wait_for("the replicas", lambda: len({info(server)["master_replid"] for server in (port, replica, hidden)}) == 1)
@@ -102,15 +105,53 @@ def replica_fences(stage: Stage) -> None:
         return [call(server, [["CONFIG", "GET", "min-replicas-to-write"]]).split()[1] for server in (replica, stranger)]
 
     wait_linked()
+    stage.scratch.wait_for("the chain", lambda: info(replica)["connected_slaves"] == "1")
     move = RunningMove(stage.cluster, f"--from redis://{HOST}:{port}").following()
     move.file.touch()
-    move.expect_end(0, f'"caveats":["the replica {HOST}:{stranger} is not fenced')
+    caveats = str(move.expect_end(0, '"done"')["caveats"])
+    require(all(f"{other} is not fenced" in caveats for other in (stranger, chained)), f"unfenced replicas are caveats: {caveats}")
     require(fences() == ["99", "0"], "only the replica is fenced")
     primary.kill()
     primary.start()
     wait_linked()
     expect_move(stage.cluster, f"copy --to redis://{HOST}:{port}")
     require(fences() == ["0", "0"], "the replica is unfenced")
+
+
+def silent_replica(stage: Stage) -> None:
+    """A listed replica that acknowledges nothing may have been promoted. A write while the tool waits for it is a caveat too."""
+    port, _ = stage.start_redis("--repl-diskless-sync-delay", 0)
+    _, replica = stage.start_redis("--replicaof", HOST, port)
+    stage.scratch.wait_for("the replica", lambda: "online" in info(port).get("slave0", ""))
+    replica.child.send_signal(signal.SIGSTOP)
+    stage.scratch.wait_for("its silence", lambda: int(info(port)["slave0"].split("lag=")[1]) > 3)
+    tool = stage.scratch.start([*stage.cluster.client, "move", "copy", "--from", f"redis://{HOST}:{port}", "--timeout", "1s"])
+    stage.scratch.wait_for("the tool to wait", lambda: "for its return" in tool.log.read_text())
+    run_redis(port, "SET late 1")
+    stage.scratch.wait_for("the end", tool.has_finished)
+    done = tool.log.read_text().splitlines()[-1]
+    require("has lost its replica" in done and "after the last round" in done, f"both are caveats: {done}")
+
+
+def overlapping_moves(stage: Stage) -> None:
+    """A move takes over from a narrower one that is busy. A write during the save of an unfenced move is a caveat."""
+    port, _ = stage.start_redis("--save", "3600 1")
+    board = Switchboard(stage.scratch, port)
+    url = f"redis://{HOST}:{board.port}"
+    application = Application(stage.scratch, lambda _: run_redis(port, "INCR app:counter"))
+    narrow = RunningMove(stage.cluster, f"--from {url} --prefix app:").following()
+    for server in (port, stage.port):
+        call(server, [["SELECT", 1], ["MSET", *range(6_000)]])
+    expect_move(stage.cluster, f"copy --from {url} --replace")
+    narrow.expect_end(1, "which marks this move")
+    application.stop()
+    move = RunningMove(stage.cluster, f"--to {url} --replace --no-fence").following()
+    board.hold_at(b"BGSAVE")
+    move.file.touch()
+    board.wait_holding()
+    run_redis(stage.port, "SET late 1")
+    board.is_released.set()
+    move.expect_end(0, "after the last round")
 
 
 def self_signed_certificate(stage: Stage) -> None:
@@ -126,6 +167,12 @@ def self_signed_certificate(stage: Stage) -> None:
     side = f"--from rediss://{HOST}:{tls_port} --from-cacert"
     expect_move(stage.cluster, f"copy {side} {folder}/own.pem")
     expect_move(stage.cluster, f"check {side} {folder}/other.pem", 4, "name a self-signed one in --from-cacert")
+    leaf = ["openssl", "req", "-x509", "-key", folder / "own.key", "-subj", "/CN=leaf", "-addext", "basicConstraints=CA:FALSE"]
+    for issuer, code in (([], 0), (["-CA", folder / "other.pem", "-CAkey", folder / "other.key"], 4)):
+        bundle = folder / f"bundle-{code}.pem"
+        bundle.write_text(output([*leaf, *issuer]) + (folder / "other.pem").read_text())
+        run_redis(port, f"CONFIG SET tls-cert-file {bundle}")
+        expect_move(stage.cluster, f"check {side} {bundle}", code, "one of the names" if code else "")
     run_redis(port, f"CONFIG SET tls-cert-file {folder}/expired.pem")
     stage.scratch.wait_for("the expiry", lambda: expect_move(stage.cluster, f"check {side} {folder}/expired.pem", 4, "certificate expired"))
 
@@ -167,5 +214,5 @@ def etcd_v2_keys(stage: Stage) -> None:
     require(RedisKeys(stage.port).contents() == before, "the keys have come back")
 
 
-CASES = [questions, undo_with_login, racing_cache_entry, running_save, replica_fences]
+CASES = [questions, undo_with_login, racing_cache_entry, running_save, replica_fences, silent_replica, overlapping_moves]
 CASES += [self_signed_certificate, released_entries, etcd_v2_keys]

@@ -89,7 +89,8 @@ fn stray_text_warning(line: &str) -> Option<String> {
     let (_, prefix) = line.split_once(':')?;
     let is_invisible = |ch: char| ch.is_whitespace() || ch.is_control() || matches!(ch, '\u{200b}' | '\u{feff}');
     let is_list = prefix.split([',', ';']).skip(1).any(|rest| rest.is_empty() || parse_permission(rest).is_ok());
-    if !prefix.contains(is_invisible) && !prefix.starts_with(['"', '\'']) && !is_list {
+    let has_comment = prefix.trim_end_matches('#').contains('#');
+    if !prefix.contains(is_invisible) && !prefix.starts_with(['"', '\'']) && !is_list && !has_comment {
         return None;
     }
     Some(format!(

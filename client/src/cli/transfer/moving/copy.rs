@@ -5,13 +5,13 @@ use super::arguments::CopyArguments;
 use super::consent::Situation;
 use super::fence::{self, Fence};
 use super::ledger::Claim;
-use super::marker::{self, FenceUse, Overlap};
+use super::marker::{self, FenceUse, FoundMarker, Overlap};
 use super::mover::{Inquiry, Mover, Round, RoundKind, Setback, Survey};
 use super::pause::{Guarded, GuardedFence};
 use super::preview;
 use super::progress::Progress;
 use super::side::Route;
-use super::undo::{Recipe, Undo};
+use super::undo::{self, Recipe, Undo};
 use crate::cli::exit::Exit;
 use crate::cli::json::{self, Object};
 use crate::cli::output::{Output, warn_of_star};
@@ -104,18 +104,18 @@ fn last_round(mover: &mut dyn Mover, deadline: Instant) -> Result<Round, Setback
 
 impl Move<'_> {
     pub(super) fn run(mut self, mut target_fence: Box<dyn Fence>) -> Result<(), Stop> {
-        let survey = self.prepare().map_err(not_begun)?;
-        self.begin(&mut *target_fence)?;
-        let result = self.copy(&survey).map_err(|stop| self.give_up(stop));
+        let ended = self.prepare().map_err(not_begun)?;
+        self.begin(&mut *target_fence, &ended)?;
+        let result = self.copy().map_err(|stop| self.give_up(stop));
         self.progress.bar.finish_and_clear();
         self.show_recipe();
         self.report(result?);
         Ok(())
     }
 
-    /// Claims the target, and saves its keys.
-    fn begin(&mut self, target_fence: &mut dyn Fence) -> Result<(), Stop> {
-        let had_marker = self.mover.marker().value.is_some();
+    /// Claims the target, ends the moves with these markers, and saves the target's keys.
+    fn begin(&mut self, target_fence: &mut dyn Fence, ended: &[FoundMarker]) -> Result<(), Stop> {
+        let had_marker = self.mover.marker().value.is_some() || !ended.is_empty();
         let was_fenced = target_fence.is_raised().map_err(|stop| self.give_up(stop))?;
         let is_itself = self.claim_target(target_fence, was_fenced).map_err(|stop| self.give_up(stop))?;
         if is_itself {
@@ -123,6 +123,10 @@ impl Move<'_> {
             return Err(Stop::failed(
                 "the URL leads to the cluster itself; --endpoints names the cluster, and the URL the other server",
             ));
+        }
+        // A move that is still running would change keys after they are saved.
+        for marker in ended {
+            self.mover.end_other_move(marker).map_err(|stop| self.give_up(stop))?;
         }
         let Err(stop) = self.save_target() else { return Ok(()) };
         // No key has changed yet, and a marker would declare the target's data incomplete.
@@ -202,8 +206,8 @@ impl Move<'_> {
         self.announce("done", &format!("{text}. Copied {}", keys(moved)), details);
     }
 
-    /// Makes all checks, and says what the move will do.
-    fn prepare(&mut self) -> Result<Survey, Stop> {
+    /// Makes all checks, and says what the move will do. Returns the markers of the moves that it replaces.
+    fn prepare(&mut self) -> Result<Vec<FoundMarker>, Stop> {
         let Route { source, scope, .. } = self.route;
         let file = self.arguments.cut_over_on.as_deref();
         let fences = self.planned_fence() == FenceUse::Planned;
@@ -216,7 +220,8 @@ impl Move<'_> {
             let restart = if owes_fence { "the move starts again, or until " } else { "" };
             self.progress.warn(&format!("{source} is fenced: writes fail until {restart}{}", source.unfence_command()));
         }
-        let survey = self.mover.survey(file.is_some())?;
+        let mut survey = self.mover.survey(file.is_some())?;
+        let mut ended = Vec::from_iter(survey.target_markers.extract_if(.., |marker| undo::is_being_undone(marker)));
         if survey.source_keys == 0 {
             warn_of_star(&scope.prefix);
         }
@@ -245,7 +250,8 @@ impl Move<'_> {
             self.ask(&survey, is_resumed)?;
         }
         self.progress.check_interrupt()?;
-        Ok(survey)
+        ended.extend(survey.target_markers.into_iter().filter(|marker| marker.overlap == Overlap::Within));
+        Ok(ended)
     }
 
     /// Asks the user, if the command may be a mistake.
@@ -303,10 +309,7 @@ impl Move<'_> {
     }
 
     /// Makes passes until one leads to the end. Returns the time of the cut-over, if there is one.
-    fn copy(&mut self, survey: &Survey) -> Result<Option<Duration>, Stop> {
-        for marker in survey.target_markers.iter().filter(|marker| marker.overlap == Overlap::Within) {
-            self.mover.end_other_move(marker)?;
-        }
+    fn copy(&mut self) -> Result<Option<Duration>, Stop> {
         let mut passes = 0;
         loop {
             self.announce("copying", &format!("from {} to {}", self.route.source, self.route.target), Object::new());
@@ -380,7 +383,7 @@ impl Move<'_> {
             let began = Instant::now();
             let is_requested = exists(file)?;
             let round = self.mover.round(if is_requested { RoundKind::Ordinary } else { RoundKind::Paced })?;
-            self.progress.show_lag(copied_until.elapsed(), round.announced);
+            self.progress.show_lag(copied_until.elapsed(), round.announced, round.resting);
             self.progress.check_interrupt()?;
             copied_until = began;
             last_write.note(&round);
@@ -518,6 +521,9 @@ impl Move<'_> {
         self.mover.delete_marker()?;
         let objection = self.secure_target();
         if matches!(objection, Ok(None)) {
+            if self.mover.has_late_writes().unwrap_or(true) {
+                self.progress.add_caveat("the source may have been written to after the last round; `move verify` shows what the target lacks");
+            }
             return objection;
         }
         let restored = self.mover.write_marker();
@@ -585,7 +591,8 @@ impl Move<'_> {
         } else {
             format!(
                 "Do not switch the applications: {source} is still in charge{fence}, and {target} has an incomplete \
-                 copy. Remove the cause, and run this command again with --replace. But if the source has lost its data, \
+                 copy. Remove the cause, and run this command again with --replace, which also saves and deletes \
+                 the keys that others have written within its scope. But if the source has lost its data, \
                  back that copy up first"
             )
         };

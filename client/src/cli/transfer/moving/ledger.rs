@@ -90,6 +90,8 @@ pub(super) struct Ledger {
     entries: BTreeMap<u64, Entry>,
     /// The number of entries for each [`Claim`].
     counts: [u64; 3],
+    /// A quoted key that was deleted since a round has last looked. It could not expire, so a client has deleted it.
+    pub(super) deleted: Option<String>,
 }
 
 impl Ledger {
@@ -143,6 +145,9 @@ impl Ledger {
         let is_written = || self.get(database, key).is_some_and(|entry| entry.claim == Claim::Written);
         if !is_untouched && (intent == Intent::Store || is_written()) {
             return Err(conflict(&quote(database, key)));
+        }
+        if intent == Intent::Delete && is_written() && self.expiry(database, key) == Expiry::Never {
+            self.deleted.get_or_insert_with(|| quote(database, key));
         }
         match (intent, found) {
             (Intent::Delete, None) => self.forget(database, key),

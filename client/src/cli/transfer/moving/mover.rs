@@ -65,7 +65,9 @@ pub(super) enum RoundKind {
 #[derive(Default)]
 pub(super) struct Round {
     pub(super) announced: usize,
-    /// One announced key that exists at the source. Its change was no expiry, so a writer is at work.
+    /// The number of changed keys that wait for the end of their rest.
+    pub(super) resting: usize,
+    /// One announced key whose change was no expiry, so a writer is at work.
     pub(super) written: Option<String>,
     /// Whether each such key is a hash with TTLs of fields, whose expiry looks like a write.
     pub(super) may_be_expiry: bool,
@@ -125,6 +127,11 @@ pub(super) trait Mover {
     /// Waits until all writes so far would survive a crash or a failover of the target. Returns the caveats.
     fn make_durable(&mut self) -> Result<Vec<String>, Stop> {
         Ok(Vec::new())
+    }
+
+    /// Whether the source has been written to while the move waited, after its last round. No round may follow.
+    fn has_late_writes(&mut self) -> Result<bool, Setback> {
+        Ok(false)
     }
 
     /// Returns the caveats that hold if the move finishes now.

@@ -38,11 +38,14 @@ impl Progress {
         self.show(template, activity.to_owned());
     }
 
-    pub(super) fn show_lag(&self, lag: Duration, changed_keys: usize) {
+    pub(super) fn show_lag(&self, lag: Duration, changed_keys: usize, resting_keys: usize) {
         let changed = progress::keys(changed_keys as u64);
         self.show(
             "{spinner} {msg}",
-            format!("following: {:.2} s behind, {changed} in the last round", lag.as_secs_f64()),
+            format!(
+                "following: {:.2} s behind, {changed} in the last round, {resting_keys} resting",
+                lag.as_secs_f64()
+            ),
         );
     }
 

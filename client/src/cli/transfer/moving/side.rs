@@ -53,6 +53,10 @@ impl Side {
         if let Place::Cluster { id, .. } = &self.place { Some(id) } else { None }
     }
 
+    pub(super) fn endpoints(&self) -> Option<String> {
+        if let Place::Cluster { options, .. } = &self.place { Some(options.endpoints.join(",")) } else { None }
+    }
+
     pub(super) fn is_cluster(&self) -> bool {
         self.cluster_id().is_some()
     }

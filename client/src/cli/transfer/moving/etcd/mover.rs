@@ -155,6 +155,7 @@ impl EtcdMover {
 
     /// Copies the announced keys as they are at `revision`.
     fn copy_changes(&mut self, names: &BTreeSet<Bytes>, revision: i64) -> Result<Round, Setback> {
+        self.writer.ledger.deleted = None;
         let mut largest = None;
         for keys in Vec::from_iter(names.iter().map(Vec::as_slice)).chunks(KEYS_PER_TXN) {
             let found = self.source.read(keys, revision, false)?;
@@ -169,7 +170,12 @@ impl EtcdMover {
         }
         self.complete(revision)?;
         let largest = largest.map(|(_, key)| quote(0_u8, key));
-        Ok(Round { announced: names.len(), written: largest.clone(), largest, ..Round::default() })
+        Ok(Round {
+            announced: names.len(),
+            written: largest.clone().or(self.writer.ledger.deleted.take()),
+            largest,
+            ..Round::default()
+        })
     }
 }
 

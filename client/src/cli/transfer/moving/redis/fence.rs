@@ -88,7 +88,9 @@ fn dial_listed(primary: &Side, info: &Info, address: &str) -> Result<Link, Stop>
     Ok(link)
 }
 
-fn raise_at_replica(mut link: Link) -> Result<(), Stop> {
+/// Adds the replicas of that replica to `chained`.
+fn raise_at_replica(mut link: Link, chained: &mut Vec<String>) -> Result<(), Stop> {
+    chained.extend(replicas::listed(&link.info("replication")?));
     match obstacle_at(&mut link)? {
         Some(obstacle) => Err(Stop::failed(obstacle)),
         None => raise_at(&mut link),
@@ -167,7 +169,13 @@ impl Fence for MinReplicas {
         let fences = std::mem::take(&mut self.replica_fences);
         let lift_own = || {
             for (address, _) in fences.iter().filter(|(_, result)| result.is_ok()) {
-                lift_at_replica(address, replicas::dial(&side, address).map(|(link, _)| link));
+                let dialed = replicas::dial(&side, address);
+                if dialed.as_ref().is_ok_and(|(_, info)| info.field("role") == Some("master")) {
+                    warn(&format!(
+                        "{address} was promoted with its fence: run CONFIG REWRITE there, or a restart may fence it again"
+                    ));
+                }
+                lift_at_replica(address, dialed.map(|(link, _)| link));
             }
         };
         // A promoted replica must not wait for a dead primary, nor the primary for a dead replica.
@@ -181,11 +189,17 @@ impl Fence for MinReplicas {
     }
 
     fn raise_on_replicas(&mut self) -> Result<ReplicaFences, Stop> {
+        let mut chained = Vec::new();
         let info = self.link.info("replication")?;
         for address in replicas::listed(&info) {
             self.replica_fences.entry(address).or_insert_with_key(|address| {
-                dial_listed(&self.link.side, &info, address).and_then(raise_at_replica).map_err(|stop| stop.message)
+                dial_listed(&self.link.side, &info, address)
+                    .and_then(|link| raise_at_replica(link, &mut chained))
+                    .map_err(|stop| stop.message)
             });
+        }
+        for address in chained {
+            self.replica_fences.entry(address).or_insert_with(|| Err("it follows another replica".to_owned()));
         }
         Ok(self.replica_fences.clone())
     }
@@ -196,6 +210,16 @@ impl Fence for MinReplicas {
             return Ok(false);
         }
         let info = self.link.info("replication")?;
+        if info.field("role") == Some("master")
+            && info.number("repl_backlog_active") == Some(1)
+            && replicas::listed(&info).is_empty()
+        {
+            warn(&format!(
+                "{} has lost its replicas. If a move has fenced them, run {} once they are back",
+                self.link.side,
+                self.link.side.unfence_command()
+            ));
+        }
         let mut was_raised = false;
         for address in replicas::listed(&info) {
             was_raised |= lift_at_replica(&address, dial_listed(&self.link.side, &info, &address));

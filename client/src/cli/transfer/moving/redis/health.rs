@@ -58,10 +58,12 @@ impl Health {
         for replica in self.replicas.values_mut() {
             replica.left_at.get_or_insert_with(Instant::now);
         }
+        let silent = replicas::silent(info);
         for address in replicas::online(info) {
+            let is_silent = silent.contains(&address);
             let replica = self.replicas.entry(address).or_default();
             replica.history = info.field("master_replid").unwrap_or_default().to_owned();
-            replica.left_at = None;
+            replica.left_at = is_silent.then(|| replica.left_at.unwrap_or_else(Instant::now));
             self.deserted_at = None;
         }
     }

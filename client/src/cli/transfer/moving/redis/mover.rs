@@ -46,6 +46,8 @@ pub(in crate::cli::transfer::moving) struct RedisMover {
     /// The source's statistics of SWAPDB at the start of the pass. No feed announces that command.
     swaps: Option<String>,
     rests: Rests,
+    /// The source's count of changes at the end of the pass.
+    changes: Option<u64>,
     source_health: Health,
     target_health: Health,
 }
@@ -77,6 +79,7 @@ impl RedisMover {
             next_round: Instant::now(),
             databases: BTreeMap::new(),
             swaps: None,
+            changes: None,
             rests: Rests::new(Instant::now()),
         })
     }
@@ -219,7 +222,8 @@ impl RedisMover {
         if may_delete {
             self.delete_extra_keys()?;
         }
-        if self.feed.is_none() && ![changes_before, Some(0)].contains(&self.count_changes()?) {
+        self.changes = self.count_changes()?;
+        if self.feed.is_none() && ![changes_before, Some(0)].contains(&self.changes) {
             self.progress.add_caveat(
                 "the source was written to during the copy, which may lack these writes; --cut-over-on follows them",
             );
@@ -308,6 +312,7 @@ impl RedisMover {
         }
         self.find_databases()?;
         self.writer.largest = None;
+        self.writer.ledger.deleted = None;
         round.announced = names.len();
         if kind == RoundKind::Paced {
             names = self.pace(names)?;
@@ -319,6 +324,11 @@ impl RedisMover {
             round.written = Some(witness.quoted);
             round.may_be_expiry = !witness.has_no_field_ttls;
         }
+        if let Some(key) = self.writer.ledger.deleted.take() {
+            round.written = Some(key);
+            round.may_be_expiry = false;
+        }
+        round.resting = self.rests.waiting_count();
         if matches!(kind, RoundKind::Rehearsal | RoundKind::Last(_)) && self.feed.is_some() {
             self.copy_unannounced()?;
         }
@@ -531,6 +541,23 @@ impl Mover for RedisMover {
         let database = self.scope.first_database().target;
         Durability { link: &mut self.writer.link, progress: &self.progress, database, prefix: &self.scope.prefix }
             .wait()
+    }
+
+    fn has_late_writes(&mut self) -> Result<bool, Setback> {
+        let Some(feed) = &self.feed else { return Ok(![self.changes, Some(0)].contains(&self.count_changes()?)) };
+        feed.drain()?;
+        let ledger = &self.writer.ledger;
+        for names in Vec::from_iter(feed.take()?).chunks(NAMES_PER_STEP) {
+            for &Database { source, target } in self.databases.keys() {
+                let absent = self.source.absent(source, names.to_vec())?;
+                let is_deleted =
+                    |name: &Bytes| ledger.contains(target, name) && ledger.expiry(target, name) == Expiry::Never;
+                if absent.len() < names.len() || absent.iter().any(is_deleted) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     fn caveats(&self) -> Vec<String> {

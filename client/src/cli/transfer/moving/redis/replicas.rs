@@ -6,6 +6,9 @@ use crate::cli::transfer::redis::info::Info;
 use crate::cli::transfer::source::Source;
 use crate::cli::transfer::stop::Stop;
 
+/// A replica acknowledges every second. After a partition, its primary still lists it for a minute.
+const LAG_SECONDS_MAX: u64 = 3;
+
 /// Returns the addresses that a primary lists. Tools that read the replication stream have no port, and are left out.
 pub(super) fn listed(info: &Info) -> Vec<String> {
     addresses(info.lines())
@@ -14,6 +17,12 @@ pub(super) fn listed(info: &Info) -> Vec<String> {
 /// Like [`listed`], without the replicas that still wait for their first copy.
 pub(super) fn online(info: &Info) -> Vec<String> {
     addresses(info.lines().filter(|line| line.contains("state=online")))
+}
+
+/// Like [`listed`], for the replicas that have stopped acknowledging.
+pub(super) fn silent(info: &Info) -> Vec<String> {
+    let lag = |line: &str| line.split(',').find_map(|field| field.strip_prefix("lag=")?.parse().ok());
+    addresses(info.lines().filter(|line| lag(line) > Some(LAG_SECONDS_MAX)))
 }
 
 fn addresses<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {

@@ -72,6 +72,10 @@ impl Rests {
         due
     }
 
+    pub(super) fn waiting_count(&self) -> usize {
+        self.waiting.len()
+    }
+
     pub(super) fn take_waiting(&mut self) -> BTreeSet<Bytes> {
         std::mem::take(&mut self.waiting).into_keys().collect()
     }

@@ -11,5 +11,5 @@ mod line;
 mod recipe;
 mod saver;
 
-pub(super) use recipe::Recipe;
+pub(super) use recipe::{Recipe, is_being_undone};
 pub(super) use saver::{PageSaver, Undo};

@@ -3,6 +3,7 @@
 
 use super::file::create_private;
 use crate::cli::transfer::arguments::{LoginArguments, program_and_connection_flags};
+use crate::cli::transfer::moving::marker::{FoundMarker, Overlap};
 use crate::cli::transfer::moving::side::Route;
 use crate::cli::transfer::progress::keys;
 use crate::cli::transfer::record::DATABASES;
@@ -49,8 +50,13 @@ fn quote(word: impl AsRef<OsStr>) -> String {
     }
 }
 
-pub(super) fn write_script(undo_file: &Path) -> io::Result<()> {
-    let mut script = SCRIPT.to_owned();
+/// Whether the script runs this program, to undo the unfinished move with this marker.
+pub(in crate::cli::transfer::moving) fn is_being_undone(marker: &FoundMarker) -> bool {
+    marker.overlap != Overlap::None && std::env::var("UNDOES_MOVE_FROM").is_ok_and(|source| source == marker.source)
+}
+
+pub(super) fn write_script(undo_file: &Path, route: &Route) -> io::Result<()> {
+    let mut script = SCRIPT.replace("@SOURCE@", &quote(route.source.cluster_id().unwrap_or_default()));
     let mut listeners = Vec::new();
     while script.contains(ADDRESS) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -95,22 +101,28 @@ impl Recipe {
         let libraries = if saved.libraries > 0 { " and the libraries" } else { "" };
         let mut lines = vec![format!("Saved {}{libraries} of {target} in {}", keys(saved.keys), file.display())];
         let mut commands = Vec::new();
-        if target.is_cluster() {
-            let client = Vec::from_iter(program_and_connection_flags().iter().map(quote)).join(" ");
+        if saved.leased_keys > 0 {
+            let fate = if target.is_cluster() { "come back with a plain TTL" } else { "are left out" };
+            lines.push(format!("Leases cannot be brought back. Their keys {fate}: {}.", keys(saved.leased_keys)));
+        }
+        if let Some(endpoints) = target.endpoints() {
+            let mut words = program_and_connection_flags();
+            // Another shell may have another APEXKV_ENDPOINTS.
+            if !words.iter().any(|word| word.as_bytes().starts_with(b"--endpoints")) {
+                words.extend(["--endpoints".into(), endpoints.into()]);
+            }
+            let client = Vec::from_iter(words.iter().map(quote)).join(" ");
             commands.push(format!("{client} import {}", quote(file)));
             lines.push("This brings them back, over any newer values; --prefix narrows it:".to_owned());
         } else {
             for database in &saved.databases {
                 commands.push(script_command(file, *database, route, login)?);
             }
-            if saved.leased_keys > 0 {
-                lines.push(format!("Leases cannot be brought back, and they hold {}.", keys(saved.leased_keys)));
-            }
             if !commands.is_empty() {
                 let lacks_password = login.from_password_file.is_none() && !target.locate()?.passwords.is_empty();
                 let password = if lacks_password { ", with the password in APEXKV_FROM_PASSWORD" } else { "" };
                 lines.push(format!(
-                    "To reset a database to that state, run its command{password}; --prefix narrows it:"
+                    "To reset a database to that state, run its command{password}; to narrow it, add or lengthen --prefix:"
                 ));
             } else if saved.libraries > 0 {
                 lines.push("To bring a library back, pass its value to FUNCTION LOAD REPLACE.".to_owned());

@@ -22,5 +22,10 @@ node=$!
 
 # A new node takes collections only once it has raised its feature level.
 "$client" --timeout 30s upgrade > /dev/null || { tail "$dir/log" >&2; exit 1; }
-grep -av '"leased":true' "$file" | "$client" import -
-"$client" move copy "$@"
+library='^{"type":"library"'
+grep -av -e '"leased":true' -e "$library" "$file" | "$client" import -
+grep -a "$library" "$file" | while IFS= read -r line; do
+    printf '%s\n' "$line" | "$client" import - || echo "Load that library from $file with FUNCTION LOAD." >&2
+done
+# If the move from this cluster is unfinished, the copy ends it.
+UNDOES_MOVE_FROM=@SOURCE@ "$client" move copy "$@"

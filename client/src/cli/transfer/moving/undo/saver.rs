@@ -69,7 +69,7 @@ impl Undo {
     ) -> Result<Option<Recipe>, Stop> {
         let Some(mut file) = self.file.take_if(|_| self.saved.keys + self.saved.libraries > 0) else { return Ok(None) };
         if !route.target.is_cluster()
-            && let Err(error) = recipe::write_script(&file.path)
+            && let Err(error) = recipe::write_script(&file.path, route)
         {
             self.note_gap("script that brings the keys back", &unwritable(error));
         }
