@@ -82,6 +82,7 @@ const ADDED: &[(&str, &str)] = &[
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("log_forked", "this node's committed log contradicts the leader's, or matches it again"),
     ("memory_limit", "the limit on the memory, at the start and after a change"),
+    ("memory_overdraft", "the audit of a debug build has found work beyond its grant"),
     ("memory_unmeasured", "the memory in use cannot be measured"),
     ("migrated", "a data directory of an older format was migrated"),
     ("notifications_lost", "the leader has dropped keyspace notifications for lack of time or space"),

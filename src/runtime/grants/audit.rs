@@ -53,7 +53,7 @@ fn check() -> Option<isize> {
     let ceiling = if cfg!(debug_build) { CEILING.get()? } else { return None };
     let peak = take_thread_peak();
     if peak > ceiling {
-        log::warn!(target: "memory", "overdraft of {} bytes before this point: {}", peak - ceiling, std::backtrace::Backtrace::capture());
+        log::warn!(target: "memory_overdraft", "overdraft of {} bytes before this point: {}", peak - ceiling, std::backtrace::Backtrace::capture());
         OVERDRAFTS.fetch_add(1, Relaxed);
     }
     Some(ceiling.max(peak))
