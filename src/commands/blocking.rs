@@ -7,6 +7,7 @@
 
 use crate::commands::arguments::MultiPop;
 use crate::commands::numbers::timeout_seconds;
+use crate::commands::settings::POP_REDELIVERY;
 use crate::commands::streams::BlockingRead;
 use crate::commands::{find, lists, receipts, sorted_sets, streams};
 use crate::keyspace::args::Args;
@@ -141,12 +142,17 @@ fn run_wrapped(txn: &mut Txn<'_>, command: &Command, inner: &Args<'_>, options: 
         if receipt.is_empty() { Ok(reply.into_static()) } else { txn.detach(reply) }
     };
     if receipt.is_empty() {
-        return run(txn);
+        return if needs_receipt(txn, command) { Err(Stop::Abort(receipts::missing())) } else { run(txn) };
     }
     match first_of_type(txn, keys(), ValueType::List)? {
         Some(key) => receipts::pop_with_receipt(txn, receipt, key, command.name == "blpop", run),
         None => run(txn),
     }
+}
+
+/// The setting stays out of the read set, where it would make the pops of all lists wait for each other.
+fn needs_receipt(txn: &Txn<'_>, command: &Command) -> bool {
+    !txn.is_probe && receipts::covers(command) && POP_REDELIVERY.applied(txn.unvalidated_values(), txn.shared) == "yes"
 }
 
 fn first_of_type<'a>(

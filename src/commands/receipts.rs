@@ -6,8 +6,8 @@
 //!
 //! The node keeps the receipt if the client resets the connection within 50 ms, as one does that has closed without the
 //! reply; a proxy may hide that. DEL does not cancel a receipt, but FLUSHDB does. The item is dropped and logged if the
-//! TTL that its list had at the pop has passed, or if the key has another type. After a start, a node refuses both pops
-//! until it has caught up, since it may not know the setting yet.
+//! TTL that its list had at the pop has passed, or if the key has another type. The client's node may not know the setting
+//! yet, so the leader refuses a pop that lacks a receipt.
 
 use crate::commands::lists::{End, List};
 use crate::keyspace::args::Args;
@@ -82,6 +82,16 @@ impl<'a> Receipt<'a> {
         let key = fields.bytes(key_length as usize).ok()?;
         Some(Receipt { is_left, popped_at, expires_at, key, item: fields.rest() })
     }
+}
+
+/// Whether redelivery applies to this command.
+pub(crate) fn covers(command: &Command) -> bool {
+    matches!(command.name, "blpop" | "brpop")
+}
+
+/// Returns the refusal of a pop that lacks a receipt. Only a node of release 0.4.0 or older passes it to its client.
+pub(crate) fn missing() -> Fault {
+    Fault::overload("this node has yet to learn that pop-redelivery is on; try again, or ask another node")
 }
 
 pub(crate) fn new_id(database: u8) -> ReceiptId {

@@ -531,7 +531,27 @@ impl ConnectedClient {
         request: Request<'_>,
         principal: &Arc<Principal>,
     ) -> Result<ReplySummary, Closed> {
-        self.run(protocol, &[request], principal)?;
+        self.begin_call(protocol, request, principal)?;
+        self.finish_call(protocol)
+    }
+
+    /// The first half of [`ConnectedClient::call`], which submits the request.
+    pub(crate) fn begin_call(
+        &mut self,
+        protocol: &mut dyn Forwarding,
+        request: Request<'_>,
+        principal: &Arc<Principal>,
+    ) -> Result<(), Closed> {
+        self.run(protocol, &[request], principal)
+    }
+
+    /// Whether the pop in flight reaches the executor before all pops that this node submits later.
+    pub(crate) fn has_submitted_in_order(&self) -> bool {
+        self.forwarded.as_ref().is_none_or(|batch| batch.is_ordered)
+    }
+
+    /// The second half of [`ConnectedClient::call`], which waits for the outcome.
+    pub(crate) fn finish_call(&mut self, protocol: &mut dyn Forwarding) -> Result<ReplySummary, Closed> {
         self.settle(protocol)?;
         self.pipeline.wait_for_replies()?;
         if self.has_ended {

@@ -197,6 +197,11 @@ impl Job for ExecutorJob {
         }
     }
 
+    fn is_pop(&self) -> bool {
+        let ExecutorJob::Client(ClientJob { work: ClientWork::Call(call), .. }) = self else { return false };
+        call.command.has(flags::TAKES)
+    }
+
     fn may_be_killed(&self) -> bool {
         matches!(self, ExecutorJob::Client(_))
     }

@@ -54,6 +54,11 @@ pub(crate) trait Job {
         false
     }
 
+    /// Whether the job is the pop of a blocking command.
+    fn is_pop(&self) -> bool {
+        false
+    }
+
     /// Whether SCRIPT KILL can abort the job.
     fn may_be_killed(&self) -> bool {
         false

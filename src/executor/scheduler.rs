@@ -270,7 +270,9 @@ impl<J: Job> Scheduler<J> {
             TurnEnd::Loading => self.parked.push(client),
             TurnEnd::Blocked(wait) => {
                 let has_waited_too_often = queue.count_wait(&wait);
-                if has_waited_too_often || (wait.has_run && node.is_late()) {
+                // A pop's run is short, and the pop must not overtake those that already wait for its key.
+                let is_pop = queue.waiting.front().is_some_and(|task| task.job.is_pop());
+                if has_waited_too_often || (wait.has_run && node.is_late() && !is_pop) {
                     self.starved.get_or_insert(client);
                 }
                 batch.blocked.push((wait.obstacle, client));

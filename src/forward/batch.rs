@@ -11,7 +11,7 @@ use crate::forward::outbound::{DEPOSED_TIMEOUT, Outbound, Recipient, leader_time
 use crate::forward::outcomes::Fate;
 use crate::forward::verdict::{BatchEnd, BatchStatus, RequestKind, Verdict, count_final};
 use crate::keyspace::command::Call;
-use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
+use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH, TAKES};
 use crate::replica::event::Slot as SlotId;
 use crate::runtime::deadline::Deadline;
 use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
@@ -76,6 +76,8 @@ pub(crate) struct ForwardedBatch {
     pub(crate) bytes: usize,
     /// Whether a healthy leader may return a part of the batch, because no entry records an earlier reply.
     pub(crate) may_be_cut: bool,
+    /// Whether the leader dispatches the batch before the later pops of this node.
+    pub(crate) is_ordered: bool,
 }
 
 /// Returns the first requests that one batch may hold, and their bytes. A large request travels alone.
@@ -130,6 +132,7 @@ impl ForwardedBatch {
             context,
             has_scripts: history.is_resend,
             follows_gap: history.has_gap,
+            is_ordered: link.orders_pops && requests[0].has(TAKES),
             ..BatchHeader::default()
         };
         let mut payload = Vec::with_capacity(128 + bytes);
@@ -183,6 +186,7 @@ impl ForwardedBatch {
             message_path,
             bytes: payload.len(),
             may_be_cut,
+            is_ordered: header.is_ordered,
         })
     }
 

@@ -173,6 +173,8 @@ pub(super) struct BatchHeader {
     pub(super) follows_gap: bool,
     /// The batch is a single call; see `call.rs`.
     pub(super) is_call: bool,
+    /// The batch is dispatched after the link's earlier ordered batches. Only for a leader with `ORDERS_POPS`.
+    pub(super) is_ordered: bool,
     /// The id of the first request, if the batch is numbered. Only from feature level 3 on.
     pub(super) first: Option<RequestId>,
 }
@@ -181,6 +183,7 @@ pub(super) struct BatchHeader {
 const IS_CALL: u8 = 1;
 const IS_NUMBERED: u8 = 2;
 const HAS_CLIENT_DEADLINE: u8 = 4;
+const IS_ORDERED: u8 = 8;
 
 /// Parses the id of a request. The numbers after it cannot overflow.
 pub(super) fn read_request_id(fields: &mut Fields<'_>) -> Result<RequestId, Malformed> {
@@ -203,7 +206,12 @@ impl BatchHeader {
         let call = if self.is_call { IS_CALL } else { 0 };
         let numbered = if self.first.is_some() { IS_NUMBERED } else { 0 };
         let client_deadline = if self.client_ms.is_some() { HAS_CLIENT_DEADLINE } else { 0 };
-        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), call | numbered | client_deadline]);
+        let ordered = if self.is_ordered { IS_ORDERED } else { 0 };
+        out.extend([
+            u8::from(self.has_scripts),
+            u8::from(self.follows_gap),
+            call | numbered | client_deadline | ordered,
+        ]);
         if let Some(first) = self.first {
             out.extend(first.key());
         }
@@ -236,9 +244,10 @@ impl BatchHeader {
             ..BatchHeader::default()
         };
         let bits = fields.u8()?;
-        if bits & !(IS_CALL | IS_NUMBERED | HAS_CLIENT_DEADLINE) != 0 {
+        if bits & !(IS_CALL | IS_NUMBERED | HAS_CLIENT_DEADLINE | IS_ORDERED) != 0 {
             return Err(Malformed(format!("a batch with the flags {bits:#04x}")));
         }
+        header.is_ordered = bits & IS_ORDERED != 0;
         header.is_call = bits & IS_CALL != 0;
         if bits & IS_NUMBERED != 0 {
             header.first = Some(read_request_id(fields)?);

@@ -29,6 +29,7 @@ use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::{Fields, Malformed};
 use ahash::RandomState;
+use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
@@ -105,8 +106,14 @@ impl ForwardServer {
             last_batch: AtomicU64::new(0),
         });
         self.links.lock().insert(id, Arc::clone(&link));
-        let mut reader =
-            InboundReader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new(), calls: Vec::new() };
+        let mut reader = InboundReader {
+            server: self,
+            link: &link,
+            principals: Vec::new(),
+            tasks: Vec::new(),
+            calls: Vec::new(),
+            last_ordered: None,
+        };
         let cause = link::run(stream, &link.outbox, &self.node.outlet.memory.input, &mut reader);
         self.links.lock().remove(&id);
         self.node.shared.channels.remove_remote(id);
@@ -158,6 +165,8 @@ struct InboundReader<'a> {
     /// Batches that go to the workers together.
     tasks: Vec<BatchTask>,
     calls: Vec<InboundCall>,
+    /// Disconnects when the last ordered batch has been dispatched.
+    last_ordered: Option<Receiver<()>>,
 }
 
 impl InboundReader<'_> {
@@ -215,7 +224,9 @@ impl InboundReader<'_> {
             return Ok(());
         }
         let pipeline = Pipeline::new(Arc::clone(node), replies, Scope::Forwarded(header.term));
+        let turn = header.is_ordered.then(|| Turn::after(&mut self.last_ordered));
         self.tasks.push(BatchTask {
+            turn,
             header,
             payload,
             start,
@@ -363,8 +374,29 @@ impl ReplySink for BatchSink {
     }
 }
 
+/// The place of a batch among the ordered batches of its link. Dropping it lets the next batch proceed.
+struct Turn {
+    previous: Option<Receiver<()>>,
+    _own: Sender<()>,
+}
+
+impl Turn {
+    fn after(last: &mut Option<Receiver<()>>) -> Turn {
+        let (own, receiver) = crossbeam_channel::bounded(0);
+        Turn { previous: last.replace(receiver), _own: own }
+    }
+
+    fn wait(&self, limit: Duration) {
+        if let Some(previous) = &self.previous {
+            // Ignore the result: nothing is ever sent.
+            let _ = previous.recv_timeout(limit);
+        }
+    }
+}
+
 /// A batch for a worker, which dispatches it without waiting for its last replies.
 struct BatchTask {
+    turn: Option<Turn>,
     header: BatchHeader,
     payload: Vec<u8>,
     /// Where the requests begin in `payload`.
@@ -401,6 +433,9 @@ impl BatchTask {
             }
         }
         pipeline.begin(Some(self.arrived));
+        if let Some(turn) = &self.turn {
+            turn.wait(pipeline.time_left(header.timeout_ms));
+        }
         let must_wait = || self.earlier.iter().any(|earlier| earlier.is_running());
         while must_wait() && !pipeline.time_left(header.timeout_ms).is_zero() {
             step::pause();

@@ -708,6 +708,11 @@ impl<'t> Txn<'t> {
         self.view.store()
     }
 
+    /// Returns the applied state, for a read that joins no read set and needs no permission.
+    pub(crate) fn unvalidated_values(&self) -> Option<&Values> {
+        self.view.values()
+    }
+
     /// For a solo job: returns the applied state, without the changes of the batch. The job must check permissions
     /// itself. Unless it calls [`Txn::write_alone`], its result is confirmed by ReadIndex.
     pub(crate) fn applied_state(&mut self) -> Result<&Values, Stop> {

@@ -512,38 +512,32 @@ fn a_change_makes_the_first_waiter_of_each_type_and_group_due_and_all_readers() 
     assert_eq!(node.watches.count(), 0);
 }
 
-/// Lets a waiter begin an attempt while its keys have so many items, and returns the waiters that become due.
+/// Lets a waiter submit an attempt while its keys have so many items, and returns the waiters that become due.
 fn share(tickets: &[Option<Ticket<'_>>], at: usize, items: &[u64]) -> Vec<usize> {
-    tickets[at].as_ref().expect("the waiter has not left").share_burst(|key_index| items[key_index]);
+    tickets[at].as_ref().expect("the waiter has not left").pass_turn(|key_index| items[key_index]);
     due(tickets)
 }
 
 #[test]
-fn a_burst_serves_eight_waiters_in_order_and_then_wakes_one_for_each_item() {
+fn in_a_burst_each_submitted_attempt_wakes_only_the_next_waiter() {
     let node = Node::new();
     let waiters = new_waiters(&node, 16);
     let mut tickets: Vec<_> = waiters.iter().map(|waiter| join(waiter, "aab", &LIST)).collect();
-    for first in 0..8 {
-        assert_eq!(due(&tickets), [first]);
-        assert!(share(&tickets, first, &[100, 100, 0]).is_empty());
-        tickets[first] = None;
+    assert_eq!(due(&tickets), [0]);
+    for at in 0..11 {
+        assert_eq!(share(&tickets, at, &[12, 12, 0]), [at + 1]);
     }
-    assert_eq!(due(&tickets), [8]);
-    assert!(share(&tickets, 8, &[1, 1, 0]).is_empty());
-    assert_eq!(share(&tickets, 8, &[3, 3, 1]), [9, 10, 11]);
+    assert!(share(&tickets, 11, &[12, 12, 0]).is_empty());
 
-    // Waiter 9 leaves without its item. Waiter 10 gets nothing, and keeps its position.
-    for leaving in [9, 11, 8] {
-        tickets[leaving] = None;
-    }
-    assert_eq!(due(&tickets), [10]);
-    assert_eq!(share(&tickets, 10, &[2, 2, 0]), [12]);
-    tickets[10].as_ref().expect("the waiter has not left").end_burst();
-    assert!(share(&tickets, 10, &[100, 100, 0]).is_empty());
+    // Waiter 1 gets nothing, and keeps its position.
+    tickets[1].as_ref().expect("the waiter has not left").keep_waiting();
+    assert_eq!(share(&tickets, 11, &[0, 0, 100]), [1]);
+    tickets[0] = None;
+    assert_eq!(due(&tickets), [1]);
 }
 
 #[test]
-fn the_first_waiter_of_a_group_wakes_consumers_by_their_counts() {
+fn the_consumers_of_a_group_are_woken_by_their_counts() {
     let node = Node::new();
     let waiters = new_waiters(&node, 4);
     let keys = || [Box::from(&b"s"[..])].into_iter();
@@ -553,8 +547,9 @@ fn the_first_waiter_of_a_group_wakes_consumers_by_their_counts() {
     assert_eq!(due(&tickets), [0]);
     assert!(share(&tickets, 0, &[2]).is_empty());
     assert_eq!(share(&tickets, 0, &[5]), [1]);
-    assert_eq!(share(&tickets, 0, &[100]), [1, 2]);
-    assert!(share(&tickets, 1, &[100]).is_empty());
+    assert!(share(&tickets, 1, &[5]).is_empty());
+    assert_eq!(share(&tickets, 1, &[100]), [2]);
+    assert!(share(&tickets, 2, &[100]).is_empty());
 }
 
 #[test]

@@ -5,9 +5,9 @@
 //! knows that there is nothing to take. So the waiters are served one at a time, in order. XREAD consumes nothing, so a
 //! change makes all of its waiters due.
 //!
-//! In a *burst*, that would cost a commit for each item. So after a few waiters have been served in a row, the next one
-//! also wakes as many others as the items suffice for, and their attempts share commits. No waiter depends on such a
-//! wake-up: the first waiter of a queue stays responsible for the key, so attempts in flight need not be counted.
+//! In a *burst*, that would cost a commit for each item. So a waiter passes the turn as soon as its attempt is
+//! *submitted*, if items are left. Submitted attempts reach the executor in order, and share commits. No waiter depends
+//! on such a wake-up: the first waiter of a queue stays responsible for the key.
 
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
@@ -24,8 +24,8 @@ pub(super) struct Signal {
     pub(super) is_due: AtomicBool,
     /// The most items that the waiter's command takes from a key.
     pub(super) count: AtomicU64,
-    /// How many waiters in a row have passed the turn on, up to this waiter.
-    pub(super) predecessors: AtomicU64,
+    /// Whether the waiter's attempt is on its way to the executor, or has succeeded.
+    pub(super) has_submitted: AtomicBool,
     /// When the waiter's current attempt began.
     pub(super) attempt_began: Mutex<Option<Instant>>,
 }

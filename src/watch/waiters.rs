@@ -11,9 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
-/// So many waiters of a burst pop one at a time, which gives them their items in order. Concurrent attempts can overtake
-/// each other on their way to the executor.
-const ORDERED_POPS: u64 = 8;
 /// An attempt that takes this long no longer holds up its queues. Its client may have stopped reading a large reply.
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -32,7 +29,7 @@ impl Waiter {
             watcher,
             is_due: AtomicBool::new(false),
             count: AtomicU64::new(0),
-            predecessors: AtomicU64::new(0),
+            has_submitted: AtomicBool::new(false),
             attempt_began: Mutex::new(None),
         };
         Waiter { watches, number, signal: Arc::new(signal) }
@@ -48,7 +45,7 @@ impl Waiter {
     ) -> Result<Ticket<'_>, Fault> {
         let watches = &*self.watches;
         self.signal.count.store(count, SeqCst);
-        self.signal.predecessors.store(0, SeqCst);
+        self.signal.has_submitted.store(false, SeqCst);
         let mut ticket = Ticket { waiter: self, kind: kind.clone(), number: 0, queues: Vec::new(), is_idle: false };
         // Declared after the ticket, so that an error releases the lock before the ticket leaves its queues.
         let Queues { ids, by_id, last_number } = &mut *watches.wait_queues.queues.lock();
@@ -103,36 +100,33 @@ impl Ticket<'_> {
         self.waiter.signal.is_due.swap(false, SeqCst)
     }
 
-    /// Precedes an attempt. In a burst, makes as many waiters due as the items suffice for. `count_items` gets the index
-    /// of one of this waiter's keys, and may return an estimate.
-    pub(crate) fn share_burst(&self, count_items: impl Fn(usize) -> u64) {
-        let is_burst = match self.kind {
-            QueueKind::Pop(_) => self.waiter.signal.predecessors.load(SeqCst) >= ORDERED_POPS,
-            // Consumers are promised no order.
-            QueueKind::Group(_) => true,
-            QueueKind::Read => false,
-        };
-        if !is_burst || !self.is_first_anywhere() {
+    /// Follows the submission of an attempt. Makes the next waiter due if the submitted attempts leave an item.
+    /// `count_items` gets the index of one of this waiter's keys, and may return an estimate.
+    pub(crate) fn pass_turn(&self, count_items: impl Fn(usize) -> u64) {
+        if self.kind == QueueKind::Read {
             return;
         }
-        let mut chosen = BTreeMap::new();
+        self.waiter.signal.has_submitted.store(true, SeqCst);
         for (key_index, id) in &self.queues {
-            let mut items = count_items(*key_index);
-            let queues = self.waiter.watches.wait_queues.queues.lock();
-            for (number, signal) in &queues.by_id[id].waiters {
-                if items == 0 {
-                    break;
-                }
-                // A waiter that was chosen for an earlier key pops nothing here.
-                if chosen.insert(*number, Arc::clone(signal)).is_none() {
-                    items = items.saturating_sub(signal.count.load(SeqCst));
-                }
+            if let Some((next, claimed_items)) = self.next_to_submit(*id)
+                && count_items(*key_index) > claimed_items
+            {
+                next.make_due();
             }
         }
-        chosen.remove(&self.number);
-        for signal in chosen.values() {
-            signal.make_due();
+    }
+
+    /// Returns the first waiter of a queue that has submitted no attempt, and how many items the earlier waiters take.
+    fn next_to_submit(&self, queue_id: u64) -> Option<(Arc<Signal>, u64)> {
+        let queues = self.waiter.watches.wait_queues.queues.lock();
+        let mut claimed_items: u64 = 0;
+        for signal in queues.by_id[&queue_id].waiters.values() {
+            if !signal.has_submitted.load(SeqCst) {
+                return Some((Arc::clone(signal), claimed_items));
+            }
+            claimed_items = claimed_items.saturating_add(signal.count.load(SeqCst));
         }
+        None
     }
 
     /// Runs an attempt that begins `now`.
@@ -156,20 +150,15 @@ impl Ticket<'_> {
         }
     }
 
-    /// Notes that the waiter has got nothing although it was due.
-    pub(crate) fn end_burst(&self) {
-        self.waiter.signal.predecessors.store(0, SeqCst);
+    /// Notes that the waiter has got nothing, and keeps its position.
+    pub(crate) fn keep_waiting(&self) {
+        self.waiter.signal.has_submitted.store(false, SeqCst);
     }
 
     /// Leaves the queues. If the waiter `is_idle`, it has found nothing when it was last due, so the next waiters look
     /// only if a key has changed since.
     pub(crate) fn leave(mut self, is_idle: bool) {
         self.is_idle = is_idle;
-    }
-
-    fn is_first_anywhere(&self) -> bool {
-        let queues = self.waiter.watches.wait_queues.queues.lock();
-        self.queues.iter().any(|(_, id)| queues.by_id[id].waiters.keys().next() == Some(&self.number))
     }
 }
 
@@ -179,15 +168,11 @@ impl Drop for Ticket<'_> {
         let Queues { ids, by_id, .. } = &mut *watches.wait_queues.queues.lock();
         // Read under the lock, so that a later change makes the next waiter due instead.
         let passes_turn = self.kind != QueueKind::Read && (!self.is_idle || self.take_due());
-        let predecessors = self.waiter.signal.predecessors.load(SeqCst) + 1;
         for (_, id) in &self.queues {
             let queue = by_id.get_mut(id).expect("a queue lasts while it has waiters");
             queue.waiters.remove(&self.number);
             match queue.waiters.first_key_value() {
-                Some((next, signal)) if *next > self.number && passes_turn => {
-                    signal.predecessors.store(predecessors, SeqCst);
-                    signal.make_due();
-                }
+                Some((next, signal)) if *next > self.number && passes_turn => signal.make_due(),
                 Some(_) => {}
                 None => {
                     watches.unregister(&queue.range, queue.slot);

@@ -29,6 +29,7 @@ fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
         context: 4,
         has_scripts: true,
         follows_gap: false,
+        is_ordered: false,
         is_call: true,
         first: Some(RequestId { source: 5, number: 6 }),
     };
@@ -76,6 +77,7 @@ fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
             context: 4,
             has_scripts,
             follows_gap,
+            is_ordered: false,
             is_call,
             first: None,
         };
@@ -108,6 +110,7 @@ fn this_release_sends_the_chunks_and_headers_of_0_3_0() {
         context: 4,
         has_scripts: false,
         follows_gap: false,
+        is_ordered: false,
         is_call: true,
         first: Some(RequestId { source: 5, number: 6 }),
     };
@@ -147,6 +150,7 @@ fn changed_and_truncated_chunks_are_read_or_refused() {
         context: 4,
         has_scripts: false,
         follows_gap: true,
+        is_ordered: false,
         is_call: false,
         first: Some(RequestId { source: 5, number: 6 }),
     };

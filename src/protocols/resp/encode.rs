@@ -2,6 +2,7 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::numbers::double_text;
+use crate::commands::receipts;
 use crate::replica::outcome::Cause;
 use crate::service::activity::error_stats;
 use crate::service::fault::{Fault, FaultKind};
@@ -31,6 +32,8 @@ pub(super) mod hide {
     pub(crate) const OUTAGE: u64 = 1 << 9;
     pub(crate) const UNKNOWN: u64 = 1 << 10;
     pub(crate) const ALL: u64 = 1 << 11;
+    /// The refusal of a pop that lacks a receipt, with the status `Conflict`.
+    pub(crate) const MISSING_RECEIPT: u64 = 1 << 12;
 }
 
 /// Returns the format with this tag: the protocol version, and any bits of [`hide`].
@@ -48,6 +51,7 @@ fn encode_unless_hidden(out: &mut ReplyWriter<'_>, tag: u64, reply: &Reply<'_>) 
     match reply {
         Reply::Nil | Reply::NilArray if hides(hide::INTERIM) => Status::NotFound,
         Reply::Version(_) if hides(hide::INTERIM) => Status::Conflict,
+        Reply::Error(fault) if hides(hide::MISSING_RECEIPT) && *fault == receipts::missing() => Status::Conflict,
         _ if is_outage && hides(hide::OUTAGE) => Status::NotLeader,
         _ if kind == Some(FaultKind::Unknown) && hides(hide::UNKNOWN) => Status::Unknown,
         _ if hides(hide::ALL) => status(reply),

@@ -227,6 +227,25 @@ fn waiters_are_served_in_order_and_one_that_has_left_takes_nothing() {
 }
 
 #[test]
+fn a_burst_is_served_in_order_and_shares_commits() {
+    const WAITERS: u64 = 64;
+    let cluster = Cluster::for_redis(3, &[]);
+    let [leader, follower] = leader_and_follower(&cluster);
+    let last_index = || leader.wait_status("answers", |_| true).number("last_index");
+    let items: Vec<String> = (0..WAITERS).map(|number| number.to_string()).collect();
+    for (node, command) in [(leader, "BLPOP k 0"), (follower, "BLPOP k 0"), (follower, "BLPOP other k 0")] {
+        let mut waiters: Vec<Redis> = items.iter().map(|_| block(node, &[command])).collect();
+        let before = last_index();
+        run_all(&mut leader.redis(), &format!("RPUSH k {}", items.join(" ")));
+        for (item, waiter) in items.iter().zip(&mut waiters) {
+            assert_eq!(next(waiter), Reply::texts(&["k", item]));
+        }
+        assert!(last_index() - before < WAITERS, "each pop had an entry of its own");
+        wait_metric(node, "blocked_clients", 0);
+    }
+}
+
+#[test]
 fn another_client_can_unblock_or_kill_a_waiter() {
     let cluster = Cluster::for_redis(1, &[]);
     let node = &cluster.nodes[0];

@@ -302,6 +302,27 @@ fn a_node_that_may_not_know_the_setting_yet_pops_nothing() {
 }
 
 #[test]
+fn a_pop_through_a_lagging_follower_gets_a_receipt() {
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
+    let links = proxy::between_all(&mut cluster);
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    let late = (leader + 1) % 3;
+    let mut worker = cluster.nodes[late].redis();
+    run_all(&mut worker, "RPUSH k first job; BLPOP k 0");
+    cluster.wait_caught_up(leader);
+    // The setting lies behind an entry that takes minutes to reach the node.
+    links[&(leader, late)].set_rate(50_000);
+    let mut redis = cluster.nodes[leader].redis();
+    assert_eq!(redis.call(&["SET", "large", &"x".repeat(LARGE_BYTES)]).ok(), Some(Reply::ok()));
+    run_all(&mut redis, ENABLE);
+    let replies = worker.pipeline(&["BLPOP k 0", "CONFIG GET pop-redelivery"]);
+    assert_eq!(shown(&Reply::List(replies)), "[[k job] [pop-redelivery no]]");
+    // The only delete is the removal of the receipt.
+    wait_metric(&cluster.nodes[leader], "requests_total{command=\"del\"}", 1);
+}
+
+#[test]
 fn a_client_that_has_hung_up_when_its_probe_finds_an_item_pops_nothing() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
     let links = proxy::between_all(&mut cluster);

@@ -36,6 +36,7 @@ use crate::service::replies::slots::Wait;
 use crate::storage::files::reserved::database_key;
 use crate::storage::files::value_type::ValueType;
 use crate::watch::wait_queues::QueueKind;
+use crate::watch::waiters::Ticket;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -145,8 +146,9 @@ impl<'a> Attempts<'a> {
         Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
     }
 
-    /// Runs a call on the leader, with its own timeout. `hidden` has bits of [`hide`].
-    fn send(&mut self, call: Call<'_>, hidden: u64) -> Result<ReplySummary, Closed> {
+    /// Runs a call on the leader, with its own timeout. `hidden` has bits of [`hide`]. The `ticket` passes the turn
+    /// while the call is in flight.
+    fn send(&mut self, call: Call<'_>, hidden: u64, ticket: Option<&Ticket<'_>>) -> Result<ReplySummary, Closed> {
         let request = Request {
             action: Action::Call(call),
             format: encode::format(self.session.tag | hidden),
@@ -155,11 +157,22 @@ impl<'a> Attempts<'a> {
         let principal = self.client.session.caller.principal();
         // This also keeps a read from relying on the commit of an earlier write instead of ReadIndex.
         self.client.pipeline.begin(Some(Instant::now()));
-        self.client.call(self.session.remote, request, &principal)
+        self.client.begin_call(self.session.remote, request, &principal)?;
+        if let Some(ticket) = ticket
+            && self.client.has_submitted_in_order()
+        {
+            ticket.pass_turn(|key_index| self.count_items(key_index));
+        }
+        self.client.finish_call(self.session.remote)
     }
 
-    fn attempt(&mut self, command: &'static Command, receipt: Option<ReceiptId>) -> Result<Outcome, Closed> {
-        let mut hidden = hide::INTERIM;
+    fn attempt(
+        &mut self,
+        command: &'static Command,
+        receipt: Option<ReceiptId>,
+        ticket: Option<&Ticket<'_>>,
+    ) -> Result<Outcome, Closed> {
+        let mut hidden = hide::INTERIM | hide::MISSING_RECEIPT;
         if self.is_waiting {
             hidden |= hide::OUTAGE;
         }
@@ -167,7 +180,7 @@ impl<'a> Attempts<'a> {
             hidden |= hide::UNKNOWN;
         }
         let call = self.wrap(command, receipt.as_ref().map_or(&[], |id| id));
-        Ok(match self.send(call, hidden)?.status {
+        Ok(match self.send(call, hidden, ticket)?.status {
             Status::NotFound => {
                 self.is_waiting = true;
                 Outcome::Nothing
@@ -184,27 +197,32 @@ impl<'a> Attempts<'a> {
 
     /// Runs the command as a linearizable read.
     pub(super) fn probe(&mut self) -> Result<Outcome, Closed> {
-        self.attempt(&PROBE, None)
+        self.attempt(&PROBE, None, None)
     }
 
     /// Runs the command. The outcome is never [`Outcome::Ready`].
-    pub(super) fn run(&mut self) -> Result<Outcome, Closed> {
+    pub(super) fn run(&mut self, ticket: Option<&Ticket<'_>>) -> Result<Outcome, Closed> {
         if !self.may_pop() {
             return Ok(Outcome::Failed);
         }
         let Call { command, args } = &self.call.call;
         let values = self.client.node().attached.get().map(|attached| &attached.values);
         let redelivers = self.may_redeliver() && POP_REDELIVERY.applied(values, &self.client.node().shared) == "yes";
-        let receipt = redelivers.then(|| receipts::new_id(args.database));
-        self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, receipt)
+        let database = args.database;
+        let receipt = redelivers.then(|| receipts::new_id(database));
+        match self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, receipt, ticket)? {
+            // This node has yet to learn that redelivery is on.
+            Outcome::Ready => self.attempt(&POP, Some(receipts::new_id(database)), ticket),
+            outcome => Ok(outcome),
+        }
     }
 
     fn may_redeliver(&self) -> bool {
-        matches!(self.call.call.command.name, "blpop" | "brpop")
+        receipts::covers(self.call.call.command)
     }
 
     /// False for a command with redelivery, until this node has caught up with a leader since its start. Before that it
-    /// may not know that redelivery is on, and would pop without a receipt.
+    /// may not know that redelivery is on, and a leader of release 0.4.0 would pop without a receipt.
     pub(super) fn may_pop(&self) -> bool {
         let age = || self.client.node().attached.get().and_then(|attached| attached.values.time.age());
         !self.may_redeliver()
@@ -269,7 +287,7 @@ impl<'a> Attempts<'a> {
     }
 
     /// Counts the items of the awaited key with this index, in this node's state. Returns 0 after any error.
-    pub(super) fn count_items(&self, key_index: usize) -> u64 {
+    fn count_items(&self, key_index: usize) -> u64 {
         let BlockingCall { call, awaited } = &self.call;
         self.read_locally(|txn| awaited.count_items(txn, &call.args, key_index)).and_then(Result::ok).unwrap_or(0)
     }
@@ -288,7 +306,7 @@ impl<'a> Attempts<'a> {
             command: &WATCH,
             args: self.args_of([&b"WATCH"[..]].into_iter().chain(open.iter().map(|key| &args[*key]))),
         };
-        let ReplySummary { status: Status::Conflict, index } = self.send(watch, hide::INTERIM)? else {
+        let ReplySummary { status: Status::Conflict, index } = self.send(watch, hide::INTERIM, None)? else {
             return Ok(false);
         };
         let is_recent = self.client.wait_until_applied(index, self.timeout());

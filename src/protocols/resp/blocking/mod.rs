@@ -19,8 +19,6 @@
 //!
 //! Further differences from Redis:
 //!
-//! * When many items arrive at once, the first eight clients of a list or sorted set get their items in order. Further
-//!   clients, and the consumers of a group, are served in any order.
 //! * A pop with a timeout of 0.1 to 10 s may return an error if its key changes type, or a long outage begins, during
 //!   the first second of the wait.
 //! * During an outage, a pop with a timeout of up to 1 s may wait for a leader beyond that timeout.
@@ -184,7 +182,7 @@ fn first_attempt(
     if let Some(ended) = delay_until(attempts, input, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP)) {
         return Ok((ended == Flow::Continue).then_some(Outcome::Answered));
     }
-    let outcome = attempts.run()?;
+    let outcome = attempts.run(None)?;
     attempts.is_waiting = true;
     Ok(Some(outcome))
 }
@@ -257,8 +255,7 @@ fn wait(
             if input.has_hung_up() {
                 return Ok(None);
             }
-            ticket.share_burst(|key_index| attempts.count_items(key_index));
-            outcome = ticket.attempt(Instant::now(), || attempts.run())?;
+            outcome = ticket.attempt(Instant::now(), || attempts.run(Some(&ticket)))?;
         }
         if outcome == Outcome::Answered {
             return Ok(Some(Reply::Silent));
@@ -266,9 +263,7 @@ fn wait(
         if outcome == Outcome::Failed && attempts.client.is_withdrawn() {
             return Ok(None);
         }
-        if is_due {
-            ticket.end_burst();
-        }
+        ticket.keep_waiting();
         if let Some(began) = claim_began {
             // One slow search may have waited for an election.
             let search = began.elapsed();
