@@ -42,9 +42,9 @@ const PAGE_HEADER: &str = "x-apexkv-page";
 
 /// A parsed `GET` or `HEAD` request.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct HttpRequest {
+pub(crate) struct HttpRequest {
     /// The path, without the query string.
-    pub(super) path: String,
+    pub(crate) path: String,
     pub(super) query: Query,
     /// `None` unless there is exactly one `Host` header.
     pub(super) host: Option<String>,
@@ -57,7 +57,7 @@ pub(super) struct HttpRequest {
 
 /// A response, without the headers common to all responses.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct HttpResponse {
+pub(crate) struct HttpResponse {
     status: &'static str,
     content_type: &'static str,
     /// Additional header lines, each ending in CRLF.
@@ -67,12 +67,12 @@ pub(super) struct HttpResponse {
 
 impl HttpResponse {
     /// A plain-text response. `status` is the code with its reason phrase, such as `200 OK`.
-    pub(super) fn text(status: &'static str, text: impl Into<String>) -> HttpResponse {
+    pub(crate) fn text(status: &'static str, text: impl Into<String>) -> HttpResponse {
         HttpResponse { status, content_type: "text/plain; charset=utf-8", headers: "", body: text.into() + "\n" }
     }
 
     /// A `200 OK` response with the given content type.
-    pub(super) fn page(content_type: &'static str, body: String) -> HttpResponse {
+    pub(crate) fn page(content_type: &'static str, body: String) -> HttpResponse {
         HttpResponse { status: "200 OK", content_type, headers: "", body }
     }
 
@@ -103,7 +103,7 @@ impl HttpResponse {
 }
 
 /// Starts the server. Its threads run until the process exits.
-pub(super) fn start(
+pub(crate) fn start(
     listeners: &[TcpListener],
     tls: Option<&Arc<Tls>>,
     handler: impl Fn(&HttpRequest, &HttpConnection) -> HttpResponse + Send + Sync + 'static,
@@ -126,7 +126,7 @@ pub(super) fn start(
 }
 
 /// A connection, which carries one request.
-pub(super) struct HttpConnection {
+pub(crate) struct HttpConnection {
     stream: Stream,
     /// Set from the end of the request head until the response is sent.
     is_serving: AtomicBool,

@@ -136,6 +136,7 @@ impl StatsBoard {
             "nodes": seen.iter().map(|seen| node(seen, leader)).collect::<Value>(),
             "latency": { "read": times(read), "write": times(write) },
             "history": self.latest.lock().history,
+            "proxies": member.map_or_else(Vec::new, |member| member.shared.proxies.busiest()),
         })
         .to_string()
     }

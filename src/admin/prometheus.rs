@@ -4,11 +4,11 @@
 use crate::runtime::metrics::{HistogramSnapshot, MetricSample, MetricValue};
 use std::fmt::Write;
 
-pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Collects metric families, in the order of their first samples.
 #[derive(Default)]
-pub(super) struct MetricsText {
+pub(crate) struct MetricsText {
     families: Vec<Family>,
 }
 
@@ -22,11 +22,11 @@ struct Family {
 impl MetricsText {
     /// Adds a counter. `metric` is a name with its labels. It gets the prefix `apexkv_` unless it starts with
     /// `process_`.
-    pub(super) fn counter(&mut self, metric: &str, help: &'static str, number: f64) {
+    pub(crate) fn counter(&mut self, metric: &str, help: &'static str, number: f64) {
         self.number("counter", metric, help, number);
     }
 
-    pub(super) fn gauge(&mut self, metric: &str, help: &'static str, number: f64) {
+    pub(crate) fn gauge(&mut self, metric: &str, help: &'static str, number: f64) {
         self.number("gauge", metric, help, number);
     }
 
@@ -37,7 +37,7 @@ impl MetricsText {
         }
     }
 
-    pub(super) fn value(&mut self, metric: &str, help: &'static str, value: &MetricValue) {
+    pub(crate) fn value(&mut self, metric: &str, help: &'static str, value: &MetricValue) {
         match value {
             MetricValue::Total(number) => self.counter(metric, help, *number as f64),
             MetricValue::Level(number) => self.gauge(metric, help, *number as f64),
@@ -73,7 +73,7 @@ impl MetricsText {
         (&mut self.families[at], labels.trim_end_matches('}'))
     }
 
-    pub(super) fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         let mut text = String::new();
         for Family { name, kind, help, samples } in self.families {
             // Writing to a string cannot fail.

@@ -2,8 +2,7 @@
 //! command again and again, wrapped in [`PROBE`] or [`POP`]; see `src/protocols/resp/blocking/`.
 //!
 //! An attempt has the arguments `name key options command…`. The key is the command's first, for the executor and the
-//! log of slow requests. The options are one byte, 1 if the client is already waiting, followed by the id of a receipt
-//! if the pop must store one.
+//! log of slow requests. The options are one byte of flags, followed by the id of a receipt if the pop must store one.
 
 use crate::commands::arguments::MultiPop;
 use crate::commands::numbers::timeout_seconds;
@@ -23,6 +22,9 @@ use std::time::Duration;
 
 /// The number of arguments before the wrapped command.
 const HEADER_ARGS: usize = 3;
+/// The flags of an attempt. A proxied attempt is never forwarded, and needs no receipt, because the log has its reply.
+pub(crate) const IS_WAITING: u8 = 1;
+pub(crate) const IS_PROXIED: u8 = 2;
 
 /// Runs the command as a read. If it would write, the reply is a [`Reply::Version`]. Unlike a write, a probe can be
 /// resent after a failover, so a client that finds nothing never gets UNKNOWN.
@@ -119,7 +121,9 @@ fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn run_wrapped(txn: &mut Txn<'_>, command: &Command, inner: &Args<'_>, options: &[u8]) -> CommandResult<'static> {
-    let (is_waiting, receipt) = options.split_first().ok_or(UNKNOWN_FORM)?;
+    let (flags, receipt) = options.split_first().ok_or(UNKNOWN_FORM)?;
+    let is_waiting = flags & IS_WAITING != 0;
+    let is_recorded = flags & IS_PROXIED != 0 && !txn.is_probe;
     let awaited = Awaited::of(command, inner).ok_or(UNKNOWN_FORM)?;
     if command.has(WRITE) {
         // A client must not wait for an item that it may not take.
@@ -133,16 +137,20 @@ fn run_wrapped(txn: &mut Txn<'_>, command: &Command, inner: &Args<'_>, options: 
     }
     let keys = || awaited.keys.clone().map(|at| &inner[at]);
     // As in Redis, a client keeps waiting if its key gets another type. Only a consumer learns that its group is gone.
-    if *is_waiting == 1 && command.name != "xreadgroup" && first_of_type(txn, keys(), awaited.value_type)?.is_none() {
+    if is_waiting && command.name != "xreadgroup" && first_of_type(txn, keys(), awaited.value_type)?.is_none() {
         return Ok(Reply::NilArray);
     }
     let run = |txn: &mut Txn<'_>| {
         let reply = command.timed(txn, inner, |txn| command.call(txn, inner))?;
-        // A receipt holds a copy of the item.
-        if receipt.is_empty() { Ok(reply.into_static()) } else { txn.detach(reply) }
+        // A receipt or an origin holds a copy of the item.
+        if receipt.is_empty() && !is_recorded { Ok(reply.into_static()) } else { txn.detach(reply) }
     };
     if receipt.is_empty() {
-        return if needs_receipt(txn, command) { Err(Stop::Abort(receipts::missing())) } else { run(txn) };
+        return if !is_recorded && needs_receipt(txn, command) {
+            Err(Stop::Abort(receipts::missing()))
+        } else {
+            run(txn)
+        };
     }
     match first_of_type(txn, keys(), ValueType::List)? {
         Some(key) => receipts::pop_with_receipt(txn, receipt, key, command.name == "blpop", run),

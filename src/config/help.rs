@@ -21,6 +21,9 @@ Set up (each tool has its own --help):
   apexkv doctor [FLAGS]            test disk, names, network and limits before the first start
   apexkv man, apexkv completions   write man pages; print a completion script
 
+Beside an application:
+  apexkv proxy                     keep Redis connections open when a node fails
+
 Recover from a backup:
   apexkv timeline DIR              show what can be restored, and find an accident
   apexkv export DIR --until TIME   print earlier keys, for apexkv-client import

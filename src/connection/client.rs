@@ -1,5 +1,6 @@
 //! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
+use crate::connection::attachment::Attachment;
 use crate::connection::dispatched::DispatchedRequests;
 use crate::dispatch::follower_read;
 use crate::dispatch::node::NodeContext;
@@ -167,6 +168,8 @@ pub(crate) struct ConnectedClient {
     /// with [retryable refusals](Forwarding::as_retryable).
     recent_writes: usize,
     pub(crate) bell: BellListener,
+    /// Set if the client is behind a proxy.
+    pub(crate) attachment: Option<Box<Attachment>>,
 }
 
 impl ConnectedClient {
@@ -188,11 +191,17 @@ impl ConnectedClient {
             follows_writes: false,
             recent_writes: 0,
             bell: BellListener::default(),
+            attachment: None,
         }
     }
 
     pub(crate) fn node(&self) -> &NodeContext {
         &self.host.node
+    }
+
+    /// Returns the attachment and the pipeline of a client that is known to be behind a proxy.
+    pub(crate) fn attached(&mut self) -> (&mut Attachment, &mut Pipeline) {
+        (self.attachment.as_deref_mut().expect("the client is behind a proxy"), &mut self.pipeline)
     }
 
     /// Must precede each look at the drain or the users, before a sleep.
@@ -542,7 +551,10 @@ impl ConnectedClient {
         request: Request<'_>,
         principal: &Arc<Principal>,
     ) -> Result<(), Closed> {
-        self.run(protocol, &[request], principal)
+        let Some(attachment) = &self.attachment else { return self.run(protocol, &[request], principal) };
+        // All calls of a local request share its number.
+        let submitted = attachment.submit(&mut self.pipeline, &[request], principal)?;
+        if submitted == 0 { Err(Closed) } else { Ok(()) }
     }
 
     /// Whether the pop in flight reaches the executor before all pops that this node submits later.
@@ -552,6 +564,9 @@ impl ConnectedClient {
 
     /// The second half of [`ConnectedClient::call`], which waits for the outcome.
     pub(crate) fn finish_call(&mut self, protocol: &mut dyn Forwarding) -> Result<ReplySummary, Closed> {
+        if let Some(attachment) = &self.attachment {
+            return attachment.finish_call(&mut self.pipeline);
+        }
         self.settle(protocol)?;
         self.pipeline.wait_for_replies()?;
         if self.has_ended {

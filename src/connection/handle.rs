@@ -1,5 +1,6 @@
 //! A connection as other threads see it.
 
+use crate::connection::attachment::framing::Framing;
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::node::NodeContext;
 use crate::net::sockets::NonBlocking;
@@ -31,6 +32,10 @@ pub(crate) struct Transport {
     /// thread if that sends all its replies.
     pub(super) tls: OnceLock<Mutex<TlsSession>>,
     pub(crate) caller: Arc<Caller>,
+    /// Set if the connection is a proxy's attachment.
+    pub(crate) framing: OnceLock<Arc<Framing>>,
+    /// `None` if the client is active, or has been idle only briefly.
+    pub(crate) idle_since: Mutex<Option<Instant>>,
     metrics: Arc<Metrics>,
     /// Whether the client's protocol allows long pauses. Redis has no limit on them.
     pub(super) allows_pauses: AtomicBool,
@@ -43,6 +48,8 @@ impl Transport {
         Transport {
             socket,
             tls: OnceLock::new(),
+            framing: OnceLock::new(),
+            idle_since: Mutex::new(None),
             caller,
             metrics,
             allows_pauses: AtomicBool::new(false),
@@ -58,10 +65,8 @@ impl Transport {
             let _ = tls.offer(&[], &mut NonBlocking(&self.socket));
         }
     }
-}
 
-impl ReplySink for Transport {
-    fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
+    fn send(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         let (taken, sent) = match self.tls.get() {
             None => self.socket.send(bytes).map(|taken| (taken, taken))?,
             Some(tls) => tls.lock().offer(bytes, &mut NonBlocking(&self.socket))?,
@@ -69,9 +74,25 @@ impl ReplySink for Transport {
         self.metrics.client_bytes_out.add(sent as u64);
         Ok((taken, sent > 0))
     }
+}
+
+impl ReplySink for Transport {
+    fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
+        match self.framing.get() {
+            None => self.send(bytes),
+            Some(framing) => framing.offer(bytes, &|frames| self.send(frames)),
+        }
+    }
+
+    fn note_push(&self) {
+        if let Some(framing) = self.framing.get() {
+            framing.note_push();
+        }
+    }
 
     fn buffered(&self) -> usize {
-        if self.tls.get().is_some_and(|tls| tls.lock().has_unsent()) { ENCRYPTED_BYTES } else { 0 }
+        let framed = self.framing.get().map_or(0, |framing| framing.buffered());
+        framed + if self.tls.get().is_some_and(|tls| tls.lock().has_unsent()) { ENCRYPTED_BYTES } else { 0 }
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
@@ -97,6 +118,9 @@ impl ReplySink for Transport {
     }
 
     fn close(&self) {
+        if let Some(framing) = self.framing.get() {
+            framing.close(&|frames| self.send(frames));
+        }
         self.end_tls();
         // Wakes the connection's thread from a blocking receive. Ignore errors: the client may have disconnected.
         let _ = self.socket.shut_down(Shutdown::Both);
@@ -107,8 +131,6 @@ pub(crate) struct Connection {
     pub(crate) transport: Arc<Transport>,
     pub(crate) replies: Arc<ReplyQueue>,
     opened: Instant,
-    /// `None` if the client is active, or has been idle only briefly.
-    idle_since: Mutex<Option<Instant>>,
     /// Wakes the connection's thread, if it must receive in order to send. That thread notices by itself that the node
     /// is stopping.
     pub(crate) wake_to_stop: OnceLock<Waker>,
@@ -121,13 +143,7 @@ impl Connection {
         let transport = Arc::new(Transport::new(socket, caller, Arc::clone(&node.outlet.metrics)));
         let replies =
             Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
-        Connection {
-            transport,
-            replies,
-            opened: Instant::now(),
-            idle_since: Mutex::new(None),
-            wake_to_stop: OnceLock::new(),
-        }
+        Connection { transport, replies, opened: Instant::now(), wake_to_stop: OnceLock::new() }
     }
 
     pub(crate) fn socket(&self) -> &ClientSocket {
@@ -142,16 +158,16 @@ impl Connection {
             let age = self.opened.elapsed();
             return Some(age + if age > LOGIN_TIME { UNAUTHENTICATED_IDLE } else { minimum });
         }
-        self.idle_since.lock().map(|since| since.elapsed())
+        self.transport.idle_since.lock().map(|since| since.elapsed())
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.idle_since.lock().is_some()
+        self.transport.idle_since.lock().is_some()
     }
 
     /// Takes a lock, so it should not be called for every request.
     pub(crate) fn set_idle_since(&self, since: Option<Instant>) {
-        *self.idle_since.lock() = since;
+        *self.transport.idle_since.lock() = since;
     }
 
     /// Shuts down the receiving side, which wakes the connection's thread. Requests that have arrived are still

@@ -8,8 +8,10 @@ use crate::connection::tls::Decryptor;
 use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
 use crate::runtime::memory::{self, Claim};
 use crate::service::budgets::input_budget::{FREE_BYTES, FrameId, InputBudget};
+use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 /// Buffer bytes that an idle connection keeps.
@@ -56,6 +58,35 @@ impl ReceiveBuffer {
         &self.transport.socket
     }
 
+    pub(crate) fn transport(&self) -> &Transport {
+        &self.transport
+    }
+
+    /// Returns an empty buffer of the same connection, which is filled by [`ReceiveBuffer::append`].
+    pub(crate) fn sibling(&self) -> ReceiveBuffer {
+        ReceiveBuffer::new(Arc::clone(&self.transport), Arc::clone(&self.budget))
+    }
+
+    /// Appends as many of `bytes` as fit, and returns their number. Call [`ReceiveBuffer::reserve`] first.
+    pub(super) fn append(&mut self, bytes: &[u8]) -> usize {
+        let count = bytes.len().min(self.bytes.capacity() - self.bytes.len());
+        self.bytes.extend_from_slice(&bytes[..count]);
+        self.spend_grant();
+        count
+    }
+
+    /// Moves the unconsumed bytes to the front.
+    pub(super) fn compact(&mut self) {
+        self.bytes.drain(..self.used);
+        self.used = 0;
+    }
+
+    /// Returns the entry for poll(2) that announces the pushes of a proxied client, or else repeats the entry `other`.
+    pub(crate) fn push_entry<'a>(&'a self, other: &PollFd<'a>) -> PollFd<'a> {
+        let signal = self.transport.framing.get().and_then(|framing| framing.push_signal.get());
+        signal.map_or_else(|| other.clone(), |signal| PollFd::from_borrowed_fd(signal.descriptor(), PollFlags::IN))
+    }
+
     /// Decrypts all input from now on. Fails if the TLS session has already failed.
     pub(crate) fn decrypt_with(&mut self, mut decryptor: Decryptor) -> rustix::io::Result<()> {
         decryptor.decrypt(&mut self.bytes)?;
@@ -97,10 +128,14 @@ impl ReceiveBuffer {
             None => self.transport.socket.receive(&mut self.bytes),
             Some(decryptor) => decryptor.receive(&mut self.bytes),
         };
+        self.spend_grant();
+        received
+    }
+
+    fn spend_grant(&mut self) {
         if let Some(grant) = &mut self.grant {
             grant.spend(grant.bytes().saturating_sub(self.bytes.capacity() - self.bytes.len()));
         }
-        received
     }
 
     /// Whether the client's input has ended, for a thread that waits for something else. Never blocks.
@@ -109,23 +144,28 @@ impl ReceiveBuffer {
     /// reads ahead.
     pub(crate) fn has_hung_up(&mut self) -> bool {
         while self.may_read_ahead() && self.socket().has_input() {
-            self.bytes.drain(..self.used);
-            self.used = 0;
+            self.compact();
             if !matches!(self.receive(), Ok(1..) | Err(Errno::INTR)) {
                 return true;
             }
         }
-        self.has_closed_tls() || self.socket().has_hung_up()
+        self.has_received_end() || self.socket().has_hung_up()
     }
 
     /// Whether [`ReceiveBuffer::has_hung_up`] would consume input of the socket.
     pub(crate) fn may_read_ahead(&self) -> bool {
-        self.decryptor.is_some() && self.bytes().len() < IDLE_BYTES
+        (self.decryptor.is_some() || self.transport.framing.get().is_some()) && self.bytes().len() < IDLE_BYTES
     }
 
-    /// Whether the end of the TLS session has been received.
-    pub(crate) fn has_closed_tls(&self) -> bool {
-        self.decryptor.as_ref().is_some_and(|decryptor| decryptor.has_ended)
+    /// Whether the end of the TLS session, or a proxy's hang-up, has been received.
+    pub(crate) fn has_received_end(&self) -> bool {
+        // While a command runs, a proxy sends no other frame.
+        let has_left_proxy = self
+            .transport
+            .framing
+            .get()
+            .is_some_and(|framing| framing.has_hung_up.load(SeqCst) || !self.bytes().is_empty());
+        has_left_proxy || self.decryptor.as_ref().is_some_and(|decryptor| decryptor.has_ended)
     }
 
     /// Makes space for more of an incomplete frame, whose known size is `frame_bytes`. Returns false if there is no

@@ -11,7 +11,9 @@
 //! | `frame_clock` | how long an incomplete request may take |
 //! | `dismissal` | when a draining node closes the connection |
 //! | `receive` | the thread's loop |
+//! | `attachment/`, `proxy_input` | a connection that comes through `apexkv proxy` |
 
+pub(crate) mod attachment;
 pub(crate) mod client;
 mod dismissal;
 mod dispatched;
@@ -19,6 +21,7 @@ mod frame_clock;
 pub(crate) mod handle;
 pub(crate) mod input;
 pub(crate) mod protocol;
+pub(crate) mod proxy_input;
 pub(crate) mod receive;
 pub(crate) mod socket;
 pub(crate) mod tls;

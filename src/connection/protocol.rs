@@ -57,6 +57,25 @@ pub(crate) struct Context<'a> {
     pub(crate) values: Option<&'a Values>,
 }
 
+impl<'a> Context<'a> {
+    #[inline]
+    pub(crate) fn of(client: &'a ConnectedClient) -> Context<'a> {
+        let node = client.node();
+        Context {
+            shared: &node.shared,
+            cluster: node.outlet.cluster.as_ref(),
+            metrics: &node.outlet.metrics,
+            users: &node.users,
+            caller: &client.session.caller,
+            session_memory: &node.outlet.memory.session,
+            is_remote: client.is_remote(),
+            host: Some(&client.host),
+            level: node.level(),
+            values: node.attached.get().map(|attached| &attached.values),
+        }
+    }
+}
+
 /// What happens to a connection after a local request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {

@@ -89,6 +89,13 @@ pub(crate) enum Pause {
     Last(ReplyFormat, Reply<'static>),
 }
 
+/// Returns whether another request may be decoded together with `count` earlier ones. May take a grant.
+#[inline]
+pub(crate) fn make_room_for_request(count: usize) -> bool {
+    let needs_grant = count >= UNGRANTED_REQUESTS_MAX && count.is_power_of_two();
+    count < REQUESTS_MAX && (!needs_grant || step::try_cover(Claim::Client, 2 * count * REQUEST_STEP_BYTES).is_ok())
+}
+
 /// Decodes the next requests. Returns them, the number of bytes consumed, and why decoding stopped.
 pub(crate) fn decode<'a>(
     protocol: &mut dyn Protocol,
@@ -99,11 +106,7 @@ pub(crate) fn decode<'a>(
     let mut used = 0;
     let mut answered = 0;
     let pause = loop {
-        if requests.len() >= REQUESTS_MAX || answered >= ANSWERED_BYTES_MAX {
-            break Pause::Full;
-        }
-        let needs_grant = requests.len() >= UNGRANTED_REQUESTS_MAX && requests.len().is_power_of_two();
-        if needs_grant && step::try_cover(Claim::Client, 2 * requests.len() * REQUEST_STEP_BYTES).is_err() {
+        if answered >= ANSWERED_BYTES_MAX || !make_room_for_request(requests.len()) {
             break Pause::Full;
         }
         let (bytes, pause) = match protocol.decode(&input[used..], context) {
@@ -235,18 +238,7 @@ impl ReceiveLoop<'_> {
         let client = &mut self.client;
         let input = self.input.bytes();
         let node = client.node();
-        let context = Context {
-            shared: &node.shared,
-            cluster: node.outlet.cluster.as_ref(),
-            metrics: &node.outlet.metrics,
-            users: &node.users,
-            caller: &client.session.caller,
-            session_memory: &node.outlet.memory.session,
-            is_remote: client.is_remote(),
-            host: Some(&client.host),
-            level: node.level(),
-            values: node.attached.get().map(|attached| &attached.values),
-        };
+        let context = Context::of(client);
         let (mut requests, used, pause) = decode(self.protocol.as_mut(), input, &context);
         if used == 0 {
             return Ok(pause);

@@ -17,7 +17,7 @@ use crate::service::replies::reply_queue::Closed;
 use crate::service::replies::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::origin::{OriginReplies, RequestId};
+use crate::storage::files::origin::{OriginReplies, RequestId, fence_record};
 use crate::storage::files::record::{Op, Operation, RecordLimits, bind_index, bind_term, encode_ops_if_valid};
 use crate::storage::files::summary;
 use apexkv_client::protocol::Status;
@@ -158,6 +158,11 @@ impl<'a> Blocking<'a> {
     /// Commits an entry. Returns its index, or `None` if a condition failed. The operations must set no TTL.
     pub(super) fn commit(&mut self, operations: &[Operation<'_>], rights: Permissions) -> Result<Option<u64>, Failure> {
         self.commit_record(self.encode(operations), 0, rights)
+    }
+
+    /// Commits and applies a fence against the requests before `id`.
+    pub(crate) fn commit_fence(&mut self, id: RequestId, term: u64) -> Result<(), Failure> {
+        self.commit_record(fence_record(id, term), 0, Permissions::Root).map(drop)
     }
 
     /// Returns the record of operations, the first of which is on the request's own key.

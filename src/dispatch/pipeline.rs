@@ -397,7 +397,7 @@ impl Pipeline {
 
     /// Returns how many copies of its requests the client keeps for the next leader.
     pub(super) fn kept_copies(&self) -> usize {
-        usize::from(self.term > 0)
+        usize::from(self.term > 0 && self.numbered.is_none())
     }
 
     /// Waits while the output share is exhausted; the flusher evicts the slowest client meanwhile. The inner error is

@@ -126,6 +126,14 @@ impl<'a> WriteBatch<'a> {
             };
             if let WriteNumbers::Logged(first) = numbers {
                 let id = RequestId { number: first.number + at as u64, ..first };
+                // The next leader knows only whether an entry took effect, and not how many of its keys existed.
+                if id.is_proxied() && proposal.looks.is_some() {
+                    blind.records.truncate(start);
+                    if at == 0 {
+                        return Err(Stop::NeedsExecutor);
+                    }
+                    break;
+                }
                 let fits = append_direct(&mut blind.records, start, id);
                 if !fits {
                     blind.records.truncate(start);

@@ -10,8 +10,10 @@ use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::service::budgets::senders::ConnectionId;
 use crate::service::fault::Fault;
+use crate::service::limits::RECORDED_REPLY_BYTES_MAX;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
+use crate::storage::files::record::MAX_VALUE;
 use crate::storage::files::reserved::split_database;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
@@ -245,7 +247,9 @@ pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> V
         if result.is_ok_and(J::is_streamed) {
             origin.omit(id);
         } else {
-            origin.push(id, bytes_max, |out| job.record(result, out));
+            // No receipt brings back the item of a proxied pop.
+            let keeps_item = id.is_proxied() && job.is_pop() && bytes_max == RECORDED_REPLY_BYTES_MAX;
+            origin.push(id, if keeps_item { MAX_VALUE } else { bytes_max }, |out| job.record(result, out));
         }
     }
     origins

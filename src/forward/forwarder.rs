@@ -82,6 +82,11 @@ impl Forwarder {
         if is_old { Route::Relay } else { Route::None }
     }
 
+    /// Returns this node's number, unless the node has stopped.
+    pub(crate) fn own(&self) -> Option<NodeId> {
+        self.peers.upgrade().map(|peers| peers.own())
+    }
+
     /// Whether a leader of a later term is known.
     pub(crate) fn is_deposed(&self, term: u64) -> bool {
         let position = self.position.latest();

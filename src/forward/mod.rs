@@ -17,6 +17,7 @@
 //! | `frames`, `outbox`, `link` | the wire format, the fair send queue, and the two threads of a link |
 //! | `outbound`, `batch` | the client's node: its link to a voter, and a batch in flight |
 //! | `outcomes`, `inquiry` | what the log shows of numbered requests, and a batch that waits for that |
+//! | `log_search` | finds the replies and messages that proxied connections have missed |
 //! | `verdict` | whether a request without a reply is resent |
 //! | `inbound` | the leader: a link from another node, whose batches run on a thread pool |
 //! | `call` | both ends of a single call, for protocols whose threads never wait |
@@ -32,6 +33,7 @@ pub(crate) mod fuzzing;
 pub(crate) mod inbound;
 mod inquiry;
 mod link;
+pub(crate) mod log_search;
 pub(crate) mod outbound;
 mod outbox;
 pub(crate) mod outcomes;

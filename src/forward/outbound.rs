@@ -10,7 +10,7 @@ use crate::forward::outcomes::Outcomes;
 use crate::forward::read_point::ReadPoints;
 use crate::forward::verdict::BatchEnd;
 use crate::net::stream::Stream;
-use crate::peers::wire::handshake::{ORDERS_POPS, TAKES_CLIENT_DEADLINES};
+use crate::peers::wire::handshake::{ORDERS_POPS, SERVES_PROXIES, TAKES_CLIENT_DEADLINES};
 use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
 use crate::service::limits::timeout_ms;
@@ -79,6 +79,7 @@ pub(crate) struct Outbound {
     peer: NodeId,
     pub(super) takes_client_deadlines: bool,
     pub(super) orders_pops: bool,
+    pub(crate) serves_proxies: bool,
     node: Arc<NodeContext>,
     pub(super) outbox: Arc<Outbox>,
     pub(crate) read_points: Arc<ReadPoints>,
@@ -120,6 +121,7 @@ impl Outbound {
             peer,
             takes_client_deadlines: features & TAKES_CLIENT_DEADLINES != 0,
             orders_pops: features & ORDERS_POPS != 0,
+            serves_proxies: features & SERVES_PROXIES != 0,
             node,
             outbox,
             last_batch: AtomicU64::new(0),

@@ -73,7 +73,9 @@ impl Messenger {
     /// For the Raft thread, with the entries that it has applied.
     pub(crate) fn deliver(&self, mut entries: Vec<MessageEntry>) {
         entries.retain(|entry| entry.has_messages);
-        if !entries.is_empty() && self.shared.channels.has_subscriptions() {
+        let must_deliver = !entries.is_empty() && self.shared.channels.has_subscriptions();
+        self.shared.channels.note_applied(self.store.applied(), entries.last().filter(|_| must_deliver));
+        if must_deliver {
             self.undelivered.lock().push(entries);
         } else if !self.shared.caches.is_behind(&self.store) {
             return;
@@ -102,14 +104,14 @@ fn run(host: &Host, values: &Values, undelivered: &Mutex<Undelivered>, stop: &St
                 std::thread::park_timeout(supervise_at.saturating_duration_since(Instant::now()));
             }
             Ok(entries) if can_check_permissions() => channels.deliver_logged(&entries, values),
-            Ok(_) => channels.close_if(|_| true),
+            Ok(entries) => channels.skip_logged(entries.last()),
             Err(dropped) => {
                 log::warn!(
                     target: "client_cut",
                     "closed all subscribers, because their delivery is {} entries behind; spread them over more nodes",
                     dropped.len()
                 );
-                channels.close_if(|_| true);
+                channels.skip_logged(dropped.back());
             }
         }
     }

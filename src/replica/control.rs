@@ -7,6 +7,7 @@ use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseMessage};
 use crate::runtime::mailbox::Sender;
 use crate::runtime::memory_plan::MemoryPlan;
+use crate::storage::compaction::applied_entries::AppliedEntries;
 use crate::storage::compaction::backup::{NoChanges, StateAt};
 
 #[derive(Debug)]
@@ -28,6 +29,7 @@ pub(crate) enum Control {
         index_bytes: u64,
     },
     Pin(PinRequest),
+    PinEntries(EntriesRequest),
     AwaitIndex(AwaitedIndex),
     /// Another part of the snapshot for this follower was measured, checked or delivered.
     SnapshotProgress(NodeId),
@@ -49,4 +51,11 @@ pub(crate) struct PinRequest {
     /// If set, only the next changes after this entry are pinned.
     pub(crate) after: Option<EntryId>,
     pub(crate) answer: Sender<Result<StateAt, NoChanges>>,
+}
+
+/// Asks a node to pin the next applied entries after an index. The answer is `None` if the node lacks them.
+#[derive(Debug)]
+pub(crate) struct EntriesRequest {
+    pub(crate) after: u64,
+    pub(crate) answer: Sender<Option<AppliedEntries>>,
 }

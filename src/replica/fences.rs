@@ -19,6 +19,12 @@ impl Fences {
         *lowest = fence.number.max(*lowest);
     }
 
+    /// Drops the fences of proxied connections. Such a fence follows all batches that it excludes, so it matters only
+    /// while batches are held.
+    pub(super) fn drop_proxied(&mut self) {
+        self.0.retain(|&source, &mut number| !RequestId { source, number }.is_proxied());
+    }
+
     pub(crate) fn exclude(&self, id: RequestId) -> bool {
         self.0.get(&id.source).is_some_and(|lowest| id.number < *lowest)
     }

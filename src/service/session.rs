@@ -6,6 +6,7 @@ use crate::replica::surroundings::PublishedSurroundings;
 use crate::runtime::bell::Bell;
 use crate::service::activity::command_stats::CommandStats;
 use crate::service::activity::monitors::Monitors;
+use crate::service::activity::proxies::ProxyClients;
 use crate::service::activity::sharded::ShardedCounter;
 use crate::service::activity::slow_commands::SlowCommands;
 use crate::service::bans::Bans;
@@ -85,6 +86,7 @@ pub(crate) struct SharedState {
     pub(crate) command_stats: CommandStats,
     pub(crate) slow_commands: SlowCommands,
     pub(crate) monitors: Arc<Monitors>,
+    pub(crate) proxies: ProxyClients,
     /// The linearizable reads that this node has answered without leading.
     pub(crate) follower_reads: AtomicU64,
     /// How often a command has stepped aside while its values were read from the disk.

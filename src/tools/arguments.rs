@@ -3,6 +3,7 @@
 use super::certs::CertsArguments;
 use super::deploy;
 use super::output::OutputFormat;
+use super::proxy::ProxyArguments;
 use super::times::{self, TypedTime, Until};
 use crate::config::Flags;
 use crate::config::flag_groups::FlagGroups;
@@ -105,6 +106,14 @@ pub(super) enum Tool {
     ///
     /// Exit codes: 0 printed; 2 usage; 7 unreadable, or no such backup.
     Timeline(TimelineArguments),
+    /// Keep an application's Redis connections open when a node fails
+    ///
+    /// Run one proxy beside each application, which connects to redis://USER:SECRET@localhost:6379. The next leader
+    /// continues each connection from its log, so no command runs twice and no reply is lost. The proxy needs no disk and
+    /// no key. After SIGTERM it serves until no connection is left, for at most 25 seconds.
+    ///
+    /// Exit codes: 0 stopped by a signal; 2 usage, or the port is taken; 7 the system has refused a resource.
+    Proxy(ProxyArguments),
     /// Readmit a peer that this node refuses as an old copy
     ///
     /// Clears the boot count, process and term that the stopped node of DIR has recorded for PEER. Run this on each

@@ -12,6 +12,7 @@
 //! | `export.rs` | `apexkv export` | what `restore.rs` uses, and [`crate::protocols::export`] |
 //! | `forget.rs` | `apexkv forget` | [`crate::peers::members::watermarks`] |
 //! | `manual.rs` | `apexkv man`, `apexkv completions` | the command line |
+//! | `proxy/` | `apexkv proxy` | the frames in `src/connection/attachment/` |
 //! | `restore.rs` | `apexkv restore` | `backup_file.rs`, `backup_reader.rs`, [`crate::storage::recovery::restore`] |
 //! | `timeline/` | `apexkv timeline` | `archive/` |
 //! | `source.rs`, `archive/`, `ageing.rs` | | the state of a backup or an archive at some point; its TTLs |
@@ -36,6 +37,7 @@ mod forget;
 pub(crate) mod fuzzing;
 mod manual;
 mod output;
+pub(crate) mod proxy;
 mod restore;
 mod source;
 mod streams;
@@ -84,6 +86,7 @@ fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {
             all.remove(1);
             restore::run(arguments, all, &mut output)
         }
+        Tool::Proxy(arguments) => proxy::run(arguments).map_err(EarlyExit::Failed),
         Tool::Deploy { name } => deploy::run(name, &mut output),
         Tool::Man { dir } => manual::pages(dir),
         Tool::Completions { shell } => manual::completions(*shell, &mut output),

@@ -8,6 +8,7 @@
 //! | `members` | bootstrap, membership changes, and impostors |
 //! | `disks` | corrupt and full disks, snapshots, backups |
 //! | `clients` | large values, many connections, users, hostile clients |
+//! | `proxied` | connections through `apexkv proxy`, with broken attachments and failovers |
 //! | `etcd` | the etcd API on any node: forwarding, failover, leases, users |
 //! | `recorded`, `comparison` | the recorded replies of Redis and etcd, at followers and across faults; imports from both |
 //! | `transfer` | `export`, `import` and `move` |
@@ -22,6 +23,7 @@ mod harness;
 mod leaders;
 mod members;
 mod operators;
+mod proxied;
 mod recorded;
 mod releases;
 mod transfer;

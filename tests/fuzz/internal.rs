@@ -11,6 +11,7 @@
 //! | `lua_libraries` | JSON, MessagePack, a format of `struct` or `string.format`, or a pattern |
 //! | `lua_scripts` | a script, which runs under stress of the collector |
 //! | `peer_extensions` | a frame about read leases or a node's statistics; the value of an origin |
+//! | `proxy_frames`, `proxy_preambles` | the frames between a proxy and a node, with their cursors; the state in them |
 //! | `restore_payloads` | the value in a payload of RESTORE |
 //! | `settings` | a settings file |
 //! | `times` | a point in time, as people type it |
@@ -34,7 +35,7 @@ use rustls::pki_types::CertificateDer;
 
 type Target = (&'static str, fn(&[u8]) -> bool);
 
-pub(crate) const TARGETS: [Target; 11] = [
+pub(crate) const TARGETS: [Target; 13] = [
     ("admin_requests", admin::fuzzing::requests),
     ("backups", backups),
     ("certificates", certificates),
@@ -43,6 +44,8 @@ pub(crate) const TARGETS: [Target; 11] = [
     ("lua_libraries", lua::fuzzing::libraries),
     ("lua_scripts", lua::fuzzing::scripts),
     ("peer_extensions", peer_extensions),
+    ("proxy_frames", tools::proxy::fuzzing::frames),
+    ("proxy_preambles", crate::protocols::resp::proxied::fuzz_preamble),
     ("restore_payloads", dump::fuzzing::payloads),
     ("settings", config::sources::fuzzing::settings),
     ("times", tools::fuzzing::times),

@@ -149,6 +149,14 @@ impl Client {
         self.details.is_subscriber()
     }
 
+    /// Only LIST names the proxy, because some libraries refuse unknown fields in CLIENT INFO.
+    fn listed_line(&self) -> String {
+        match &self.details.proxy {
+            Some(proxy) => format!("{} proxy={proxy}\n", self.line().trim_end()),
+            None => self.line(),
+        }
+    }
+
     /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning
     /// here, and are 0.
     fn line(&self) -> String {
@@ -244,7 +252,7 @@ fn list(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandRes
         }
         _ => return Err(SYNTAX.into()),
     }
-    Ok(Reply::Verbatim(clients.iter().map(Client::line).collect()))
+    Ok(Reply::Verbatim(clients.iter().map(Client::listed_line).collect()))
 }
 
 /// The conditions of a KILL. As in Redis, a later one replaces an earlier one of the same kind.

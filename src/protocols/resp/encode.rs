@@ -34,6 +34,8 @@ pub(super) mod hide {
     pub(crate) const ALL: u64 = 1 << 11;
     /// The refusal of a pop that lacks a receipt, with the status `Conflict`.
     pub(crate) const MISSING_RECEIPT: u64 = 1 << 12;
+    /// Hides the errors of a node that does not lead only from INFO errorstats. A proxied request runs again after one.
+    pub(crate) const NO_LEADER_COUNT: u64 = 1 << 13;
 }
 
 /// Returns the format with this tag: the protocol version, and any bits of [`hide`].
@@ -52,6 +54,10 @@ fn encode_unless_hidden(out: &mut ReplyWriter<'_>, tag: u64, reply: &Reply<'_>) 
         Reply::Nil | Reply::NilArray if hides(hide::INTERIM) => Status::NotFound,
         Reply::Version(_) if hides(hide::INTERIM) => Status::Conflict,
         Reply::Error(fault) if hides(hide::MISSING_RECEIPT) && *fault == receipts::missing() => Status::Conflict,
+        Reply::Error(fault) if hides(hide::NO_LEADER_COUNT) && !hides(hide::ALL) && fault.lacks_leader() => {
+            line(out.bytes, b'-', error_line(&Fault::NO_LEADER).as_bytes());
+            Status::NotLeader
+        }
         _ if is_outage && hides(hide::OUTAGE) => Status::NotLeader,
         _ if kind == Some(FaultKind::Unknown) && hides(hide::UNKNOWN) => Status::Unknown,
         _ if hides(hide::ALL) => status(reply),

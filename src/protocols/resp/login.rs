@@ -176,7 +176,7 @@ pub(super) fn run_reset(state: &mut RespState, client: &mut ConnectedClient) {
 pub(super) fn relay(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), parse_integer(&args[2])) {
         (how @ ("RELAY" | "RELAY-OPEN"), Some(version @ 2..=3))
-            if !state.is_relay && state.transaction.queue.is_none() && args.len() <= 4 =>
+            if !state.is_relay && !state.is_proxied && state.transaction.queue.is_none() && args.len() <= 4 =>
         {
             let user = args.get(3).map(|_| args.text(3).into_owned());
             state.local =

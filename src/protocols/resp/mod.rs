@@ -16,6 +16,7 @@
 //! | `select` | the database of a connection |
 //! | `blocking/` | waiting in BLPOP and the like |
 //! | `acl`, `client`, `command_table`, `monitor`, `slowlog` | ACL, CLIENT, COMMAND, MONITOR and SLOWLOG |
+//! | `proxied/` | the connections of `apexkv proxy`, and how a leader resumes them |
 //! | `own_tools` | APEXKV, for `apexkv-client` |
 //! | `command_docs/` | COMMAND DOCS: the syntax and a summary of each command |
 //! | `cluster`, `tracking/`, `wait` | CLUSTER and MOVED; client-side caching; WAIT and WAITAOF |
@@ -42,6 +43,7 @@ mod moving;
 mod node;
 mod own_tools;
 mod parse;
+pub(crate) mod proxied;
 mod revocation;
 mod select;
 mod sentinel;
@@ -215,7 +217,9 @@ impl Resp {
         } else {
             context.shared.bans.guard(label, &fingerprint, run).map_err(Stop::Abort)?
         };
-        self.local_fingerprint = self.state.local.is_some().then(fingerprint);
+        // A proxy's opening must not be blamed for the requests that follow it.
+        let continues = self.state.local.as_ref().is_some_and(|local| !matches!(local, LocalCommand::Proxy));
+        self.local_fingerprint = continues.then(fingerprint);
         self.state.publish();
         let format = self.state.format();
         let queue = match &mut self.state.transaction.queue {
@@ -298,6 +302,7 @@ impl Resp {
                 client.reply(state.format(), reply);
                 return Ok(Flow::Close);
             }
+            LocalCommand::Proxy => return proxied::serve(self, client, input),
             LocalCommand::Monitor => monitor::run(state, client)?,
             LocalCommand::Reset => login::run_reset(state, client),
             LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
@@ -442,6 +447,12 @@ impl Protocol for Resp {
 
     fn trailer(&self) -> &'static [u8] {
         if self.state.is_relay && !self.state.is_subscribed() { legacy_relay::CLOSED_TRAILER } else { &[] }
+    }
+}
+
+impl proxied::RespProtocol for Resp {
+    fn state(&mut self) -> &mut RespState {
+        &mut self.state
     }
 }
 

@@ -1,5 +1,7 @@
 //! What the Redis connections of a node share: the list of them, and the state of the commands for tools.
 
+use crate::connection::attachment::registry::Attachments;
+use crate::forward::log_search::LogSearch;
 use crate::protocols::resp::blocking::confirmations::Confirmations;
 use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::Unblocker;
@@ -24,6 +26,8 @@ pub(super) struct RespNode {
     pub(super) first_slow_id: AtomicU64,
     pub(super) removals: Arc<PendingRemovals>,
     pub(super) confirmations: Confirmations,
+    pub(super) attachments: Attachments,
+    pub(super) log_search: LogSearch,
 }
 
 impl RespNode {
@@ -79,6 +83,8 @@ pub(super) struct ClientDetails {
     pub(super) name: String,
     pub(super) library_name: String,
     pub(super) library_version: String,
+    /// The name of the client's proxy.
+    pub(super) proxy: Option<String>,
     pub(super) version: u64,
     pub(super) database: u8,
     pub(super) channels: usize,

@@ -5,7 +5,7 @@ use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::login;
-use crate::protocols::resp::state::{RespState, local_permissions, require_admin};
+use crate::protocols::resp::state::{LocalCommand, RespState, local_permissions, require_admin};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::storage::files::record::MAX_KEY;
@@ -21,6 +21,10 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         ("USAGE", 3) => usage(context, &args[2]),
         ("LEASED", 3) => leased_keys(context, &args.text(2)),
         ("CONFIG", 3) if args.is(2, "LIST") => list_settings(context),
+        ("PROXY", 3) if args.is(2, "1") && !state.is_proxied && state.transaction.queue.is_none() => {
+            state.local = Some(LocalCommand::Proxy);
+            Ok(Reply::Silent)
+        }
         _ => login::relay(state, context, args),
     }
 }

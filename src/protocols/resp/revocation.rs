@@ -68,5 +68,5 @@ impl RevocationCheck {
 
 fn can_ask_leader(client: &ConnectedClient) -> bool {
     let forwards = client.pipeline.scope == Scope::Forwardable && client.host.forwarder().is_some();
-    forwards && matches!(client.host.route(), Route::Local(_) | Route::Link(..))
+    (forwards || client.attachment.is_some()) && matches!(client.host.route(), Route::Local(_) | Route::Link(..))
 }

@@ -86,6 +86,8 @@ pub(super) struct RespState {
     pub(super) library_version: String,
     /// The client is a node of release 0.1.0, which relays the commands of its own client.
     pub(super) is_relay: bool,
+    /// The client is behind `apexkv proxy`.
+    pub(super) is_proxied: bool,
     /// CLIENT MAINT_NOTIFICATIONS.
     pub(super) takes_moving: bool,
     pub(super) sentinel: Option<Sentinel>,
@@ -94,7 +96,7 @@ pub(super) struct RespState {
     pub(super) tracking: Option<Tracking>,
     pub(super) reply_mode: ReplyMode,
     /// Whether the command that was decoded last gets no reply.
-    is_muted: bool,
+    pub(super) is_muted: bool,
     pub(super) transaction: MultiState,
     pub(super) remote: Remote,
     pub(super) revocation: RevocationCheck,
@@ -120,6 +122,8 @@ pub(super) enum LocalCommand {
     /// Sends this reply, and closes the connection.
     Close(Reply<'static>),
     Relay(Relay),
+    /// The rest of the connection has a proxy's frames.
+    Proxy,
     Watch(Call<'static>),
     /// A request that selects this database if it succeeds.
     Select(Request<'static>, u8),
@@ -251,6 +255,7 @@ impl RespState {
             library_name: String::new(),
             library_version: String::new(),
             is_relay: false,
+            is_proxied: false,
             takes_moving: false,
             sentinel: options.sentinel_at(addresses).cloned().map(Sentinel::new),
             subscriptions: None,

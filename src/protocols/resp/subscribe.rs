@@ -73,6 +73,15 @@ fn confirmations<'a>(
     Reply::Encoded(all.bytes)
 }
 
+/// `command` is in lower case.
+pub(super) fn kind_of(command: &str) -> SubscriptionKind {
+    match command {
+        "psubscribe" | "punsubscribe" => SubscriptionKind::Pattern,
+        "ssubscribe" | "sunsubscribe" => SubscriptionKind::ShardChannel,
+        _ => SubscriptionKind::Channel,
+    }
+}
+
 pub(super) fn run(
     state: &mut RespState,
     client: &mut ConnectedClient,
@@ -82,11 +91,7 @@ pub(super) fn run(
     let command = args.text(0).to_lowercase();
     // As in Redis, CLIENT REPLY mutes neither messages nor confirmations.
     let format = encode::format(state.version);
-    let kind = match &*command {
-        "psubscribe" | "punsubscribe" => SubscriptionKind::Pattern,
-        "ssubscribe" | "sunsubscribe" => SubscriptionKind::ShardChannel,
-        _ => SubscriptionKind::Channel,
-    };
+    let kind = kind_of(&command);
     client.pipeline.wait_for_replies()?;
     let _step = Step::begin();
     // Each name is copied, and gets a confirmation.
@@ -212,7 +217,7 @@ fn check_permissions(client: &ConnectedClient, kind: SubscriptionKind, names: &[
 
 /// Returns the empty subscriptions of a client. On the Sentinel port, they have channels and memory of their own,
 /// and need no permissions.
-fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> Subscriptions {
+pub(super) fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> Subscriptions {
     let node = client.node();
     let (channels, caller) = match sentinel {
         Some(sentinel) => (&sentinel.channels, None),

@@ -58,6 +58,9 @@ impl<C: Clone> Replica<C> {
 
     /// Refuses the held batches whose deadline has passed.
     pub(crate) fn expire_held(&mut self) {
+        if self.held.len() == 0 {
+            self.fences.drop_proxied();
+        }
         for HeldBatch { batch, refusal, .. } in self.held.take_expired(self.uptime(), self.grace.timeouts) {
             self.refuse(&batch, refusal, true);
         }

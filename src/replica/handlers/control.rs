@@ -24,6 +24,7 @@ impl<C: Clone> Replica<C> {
                 self.node.set_window_bytes(window_bytes(&plan));
             }
             Control::Pin(request) => self.pins.push(request),
+            Control::PinEntries(request) => self.entry_pins.push(request),
             Control::AwaitIndex(awaited) => self.awaited.push(awaited),
             Control::SnapshotProgress(peer) => self.node.note_snapshot_progress(peer),
             Control::DropFiles { last, term, unwanted } => {

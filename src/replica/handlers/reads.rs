@@ -2,7 +2,7 @@
 
 use crate::raft::ReadTicket;
 use crate::replica::Replica;
-use crate::replica::control::PinRequest;
+use crate::replica::control::{EntriesRequest, PinRequest};
 use crate::replica::event::BackupRequest;
 use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
 use crate::replica::reads::EarlyRead;
@@ -103,6 +103,10 @@ impl<C: Clone> Replica<C> {
         self.waiting.release_reads(confirmed_round, self.applier.applied(), pin, &mut self.actions.replies);
         let Some(pin) = pin else { return };
         let has_state = !self.without_state && !self.snapshots.is_installing() && self.node.fork().is_none();
+        for EntriesRequest { after, answer } in self.entry_pins.drain(..).filter(|_| has_state) {
+            // Ignore errors: the request may have timed out.
+            let _ = answer.try_send(self.log.applied_after(&self.applier, after));
+        }
         for PinRequest { after, answer } in self.pins.drain(..).filter(|_| has_state) {
             let pinned = match after {
                 Some(after) => self.log.changes_after(&self.applier, after, CHANGES_BYTES).map(timed),

@@ -10,6 +10,7 @@
 pub(crate) mod command_stats;
 pub(crate) mod error_stats;
 pub(crate) mod monitors;
+pub(crate) mod proxies;
 pub(crate) mod sharded;
 mod shown;
 pub(crate) mod slow_commands;

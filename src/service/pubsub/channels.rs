@@ -15,7 +15,7 @@ use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 
 /// The memory of a name in a reply, besides its bytes.
 const LISTED_NAME_OVERHEAD: usize = 100;
@@ -100,8 +100,11 @@ pub struct Channels {
     pub(super) feed: Feed,
     /// The number of subscriptions on this node.
     local_count: AtomicUsize,
-    /// Held while messages of the log are matched and not yet queued.
-    pub(super) delivering: Mutex<()>,
+    /// Held while messages of the log are matched and not yet queued. It has the index of the last delivered entry.
+    pub(super) delivering: Mutex<u64>,
+    /// The last applied entry, and the last one that was passed on for delivery.
+    applied: AtomicU64,
+    last_to_deliver: AtomicU64,
 }
 
 impl Channels {
@@ -154,10 +157,11 @@ impl Channels {
 
     /// Delivers the messages of applied entries to the local subscribers. A corrupt entry is reported, and closes them.
     pub(crate) fn deliver_logged(&self, entries: &[MessageEntry], values: &Values) {
-        let _delivering = self.delivering.lock();
+        let mut delivered = self.delivering.lock();
         let path = MessagePath::by_setting(values);
         let mut delivery = Delivery::default();
         for entry in entries {
+            *delivered = entry.index;
             let carrier = Carrier::Log(StreamPosition { path, index: entry.index });
             let read = entry.read(|channel, payload| {
                 deliver(&mut delivery, &self.matching(channel), ChannelMessage { channel, payload }, carrier);
@@ -165,6 +169,39 @@ impl Channels {
             if let Err(error) = read {
                 self.close_if(|start| start.index < entry.index);
                 (values.on_damage)(&error);
+            }
+        }
+    }
+
+    /// Closes all local subscribers instead of delivering the entries up to `last`.
+    pub(crate) fn skip_logged(&self, last: Option<&MessageEntry>) {
+        let mut delivered = self.delivering.lock();
+        self.close_if(|_| true);
+        *delivered = last.map_or(*delivered, |entry| entry.index);
+    }
+
+    /// For the Raft thread: of the newly `applied` entries, only those up to `last_to_deliver` need a delivery.
+    pub(crate) fn note_applied(&self, applied: u64, last_to_deliver: Option<&MessageEntry>) {
+        if let Some(entry) = last_to_deliver {
+            self.last_to_deliver.store(entry.index, SeqCst);
+        }
+        self.applied.store(applied, SeqCst);
+    }
+
+    /// Calls `act` while no delivery runs. Returns the index through which all messages of the log are queued, and
+    /// after which none is.
+    pub(crate) fn between_deliveries(&self, act: impl FnOnce()) -> u64 {
+        let delivered = self.delivering.lock();
+        act();
+        let applied = self.applied.load(SeqCst);
+        if *delivered < self.last_to_deliver.load(SeqCst) { *delivered } else { applied.max(*delivered) }
+    }
+
+    /// Delivers an earlier message of the log to each local subscriber whose connection `has_missed` it.
+    pub(crate) fn replay(&self, message: ChannelMessage<'_>, has_missed: impl Fn(u64) -> bool) {
+        for (pattern, topic) in self.matching(message.channel) {
+            for (_, subscription) in topic.local.iter().filter(|(id, _)| has_missed(**id)) {
+                subscription.replay(pattern.as_deref(), message);
             }
         }
     }

@@ -37,6 +37,14 @@ pub(super) struct LocalSubscription {
 }
 
 impl LocalSubscription {
+    /// Queues a message that the subscriber has missed, before the held messages.
+    pub(super) fn replay(&self, pattern: Option<&[u8]>, message: ChannelMessage<'_>) {
+        let Subscriber { replies, caller: Some(client) } = &*self.subscriber else { return };
+        if client.permissions().include(need_to_receive(message.channel, message.payload)) {
+            replies.push_urgent_message(self.format.to_bytes(&push_of(pattern, message)));
+        }
+    }
+
     fn is_newer_than(&self, carrier: Carrier) -> bool {
         matches!(carrier, Carrier::Log(position) if position.index <= self.start.index)
     }
@@ -77,12 +85,7 @@ impl Delivery {
         carrier: Carrier,
     ) {
         let need = need_to_receive(channel, payload);
-        let parts: &[&[u8]] = match (pattern, shard_name(channel)) {
-            (Some(pattern), _) => &[b"pmessage", pattern, channel, payload],
-            (None, Some(name)) => &[b"smessage", name, payload],
-            (None, None) => &[b"message", channel, payload],
-        };
-        let message = Reply::Push(parts.iter().map(|part| Reply::Bytes((*part).into())).collect());
+        let message = push_of(pattern, ChannelMessage { channel, payload });
         // The message may be large: it is encoded once for each protocol version.
         let mut encoded = BTreeMap::new();
         for (id, subscription) in subscriptions {
@@ -135,4 +138,13 @@ impl Drop for Delivery {
     fn drop(&mut self) {
         self.flush();
     }
+}
+
+fn push_of<'a>(pattern: Option<&'a [u8]>, ChannelMessage { channel, payload }: ChannelMessage<'a>) -> Reply<'a> {
+    let parts: &[&[u8]] = match (pattern, shard_name(channel)) {
+        (Some(pattern), _) => &[b"pmessage", pattern, channel, payload],
+        (None, Some(name)) => &[b"smessage", name, payload],
+        (None, None) => &[b"message", channel, payload],
+    };
+    Reply::Push(parts.iter().map(|part| Reply::Bytes((*part).into())).collect())
 }

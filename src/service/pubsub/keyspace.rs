@@ -67,7 +67,7 @@ fn bit_of(letter: u8) -> u128 {
 }
 
 /// Whether the applied state enables any channel.
-pub(super) fn are_events_enabled(values: &Values) -> bool {
+pub(crate) fn are_events_enabled(values: &Values) -> bool {
     EventSettings::read(values, false).is_enabled()
 }
 

@@ -24,6 +24,11 @@ impl MessagePath {
         if Feature::Messages.is_available_at(level) { MessagePath::by_setting(values) } else { MessagePath::default() }
     }
 
+    /// Whether the setting was changed after the entry `index`.
+    pub(crate) fn has_switched_after(self, index: u64) -> bool {
+        self.setting_version > index
+    }
+
     /// The same, if the feature level is known to allow both paths.
     pub(crate) fn by_setting(values: &Values) -> MessagePath {
         let (setting_version, value) = values.get(&SETTING_KEY).unwrap_or_default();

@@ -28,7 +28,7 @@ pub(crate) enum SubscriptionKind {
 }
 
 impl SubscriptionKind {
-    const ALL: [SubscriptionKind; 3] = [Self::Channel, Self::Pattern, Self::ShardChannel];
+    pub(crate) const ALL: [SubscriptionKind; 3] = [Self::Channel, Self::Pattern, Self::ShardChannel];
 
     fn topic_kind(self) -> TopicKind {
         if self == Self::Pattern { TopicKind::Pattern } else { TopicKind::Channel }
@@ -82,6 +82,10 @@ impl Subscriptions {
 
     pub(crate) fn names(&self, kind: SubscriptionKind) -> Vec<Box<[u8]>> {
         self.names[kind as usize].iter().cloned().collect()
+    }
+
+    pub(crate) fn contains(&self, kind: SubscriptionKind, name: &[u8]) -> bool {
+        self.names[kind as usize].contains(name)
     }
 
     pub(crate) fn are_permitted(&self, permissions: &Permissions) -> bool {
@@ -157,17 +161,23 @@ impl Subscriptions {
 
     /// Sets the format of later messages.
     pub(crate) fn set_format(&self, format: ReplyFormat) {
+        self.reformat(format);
+        self.wait_for_delivery();
+    }
+
+    /// Like [`Subscriptions::set_format`], but messages in the old format may still be queued afterwards.
+    pub(crate) fn reformat(&self, format: ReplyFormat) {
         for kind in SubscriptionKind::ALL {
             for name in &self.names[kind as usize] {
                 self.channels.set_format(kind.topic_kind(), &kind.topic_name(name), &self.subscriber, format);
             }
         }
-        self.wait_for_delivery();
     }
 
     /// Waits for the messages of the log that were matched before the last change. They must precede the reply to it.
     pub(crate) fn wait_for_delivery(&self) {
-        drop(self.channels.delivering.lock());
+        let _delivering = self.channels.delivering.lock();
+        self.subscriber.replies.with(|slots| slots.release_held_messages());
     }
 
     /// Whether any of its messages may come through a link to the leader.

@@ -217,6 +217,16 @@ impl StatusCounts {
     }
 }
 
+/// The statuses of some replies, hidden ones included.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StatusSet(u32);
+
+impl StatusSet {
+    pub(crate) fn contains(self, status: Status) -> bool {
+        self.0 & (1 << status as u32) != 0
+    }
+}
+
 /// Consecutive encoded replies.
 #[derive(Debug, Default)]
 pub(crate) struct Encoded {
@@ -224,6 +234,7 @@ pub(crate) struct Encoded {
     /// The large replies among them, each with its offset in `bytes`.
     pub(crate) large: Vec<(usize, Box<dyn ReplyChunks>)>,
     pub(crate) counts: StatusCounts,
+    pub(crate) statuses: StatusSet,
     /// The summary of the last reply.
     pub(crate) last: ReplySummary,
 }
@@ -304,6 +315,7 @@ impl Encoded {
         if length > 0 {
             self.counts.0[summary.status as usize] += 1;
         }
+        self.statuses.0 |= 1 << summary.status as u32;
         self.last = summary;
     }
 
@@ -318,6 +330,7 @@ impl Encoded {
             self.bytes.extend_from_slice(&later.bytes);
         }
         self.counts.add(&later.counts);
+        self.statuses.0 |= later.statuses.0;
         self.last = later.last;
     }
 }

@@ -85,6 +85,9 @@ pub(crate) trait ReplySink: Send + Sync {
         entry
     }
 
+    /// Called after a message or an invalidation was queued.
+    fn note_push(&self) {}
+
     /// Closes the sink. Nothing is offered afterwards.
     fn close(&self);
 
@@ -368,6 +371,7 @@ impl ReplyQueue {
         }
         self.with(|slots| {
             push(slots);
+            self.sink.note_push();
             !slots.is_closed()
         })
     }

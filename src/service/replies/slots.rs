@@ -11,10 +11,10 @@ use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::PIPELINE_REPLIES_BYTES_MAX;
 use crate::service::replies::chunks::{NextChunk, Streamer};
-use crate::service::replies::format::{Encoded, ReplyEnvelope, ReplyFormat, ReplySummary};
+use crate::service::replies::format::{Encoded, ReplyEnvelope, ReplyFormat, ReplySummary, StatusSet};
 use crate::service::replies::reply::{Guards, Reply, WriteReply, WriteResult};
 use crate::service::replies::returned::ReturnedRequests;
-use crate::service::replies::unsent_messages::{SharedMessage, UnsentMessages};
+use crate::service::replies::unsent_messages::{HELD, SharedMessage, UnsentMessages};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -109,6 +109,8 @@ pub(crate) struct ReplySlots {
     /// Bytes of replies that wait for an earlier slot.
     held: usize,
     pub(crate) messages: UnsentMessages,
+    /// Whether messages wait for [`ReplySlots::release_held_messages`], so that a checkpoint can name the last one.
+    pub(crate) holds_messages: bool,
     /// The number of open slots that [`Wait::Writes`] waits for.
     writes: usize,
     cost: usize,
@@ -354,8 +356,14 @@ impl ReplySlots {
     /// Queues a message after the replies to all requests so far.
     pub(in crate::service) fn push_message(&mut self, message: Arc<SharedMessage>) {
         if !self.closed {
-            self.messages.push(self.first + self.open.len() as u64, message);
+            let slot = if self.holds_messages { HELD } else { self.first + self.open.len() as u64 };
+            self.messages.push(slot, message);
         }
+    }
+
+    /// Queues the held messages after the replies to all requests so far.
+    pub(crate) fn release_held_messages(&mut self) {
+        self.messages.place_held(self.first + self.open.len() as u64);
     }
 
     /// Queues a message before all replies that have not begun.
@@ -473,6 +481,16 @@ impl ReplySlots {
     /// Returns the summary of the last reply before the first open slot.
     pub(crate) fn last(&self) -> ReplySummary {
         self.buffer.last
+    }
+
+    /// Returns the statuses of the replies in order since [`ReplySlots::forget_statuses`].
+    pub(crate) fn statuses(&self) -> StatusSet {
+        self.buffer.statuses
+    }
+
+    pub(crate) fn forget_statuses(&mut self) {
+        self.buffer.statuses = StatusSet::default();
+        self.buffer.last = ReplySummary::default();
     }
 
     /// Whether the entry of a write from slot `id` on was applied.

@@ -7,6 +7,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
+/// The slot of a message that has no place among the replies yet.
+pub(super) const HELD: SlotId = SlotId::MAX;
 /// A message up to this size is copied. Sharing it would more than double the memory of a single subscriber.
 const COPIED_BYTES_MAX: usize = 256;
 /// Shorter chunks are joined, in memory if they are copies, and otherwise for one system call.
@@ -73,6 +75,19 @@ impl UnsentMessages {
         self.shared_bytes += message.memory();
         let at = self.waiting.partition_point(|(other, _)| *other <= slot);
         self.waiting.insert(at, (slot, message));
+    }
+
+    /// Gives the held messages a `slot`, which must not precede that of any other message.
+    pub(super) fn place_held(&mut self, slot: SlotId) {
+        for (place, _) in self.waiting.iter_mut().rev().take_while(|(place, _)| *place == HELD) {
+            *place = slot;
+        }
+    }
+
+    pub(crate) fn drop_held(&mut self) {
+        while let Some((_, message)) = self.waiting.pop_back_if(|(slot, _)| *slot == HELD) {
+            self.shared_bytes -= message.memory();
+        }
     }
 
     /// Whether a message is due, now that the slots before `front` are answered.

@@ -11,6 +11,24 @@ use byteorder::{ByteOrder, LE};
 /// A fence follows this condition, which always holds, so that its entry has an outcome like any write.
 const BEFORE_FENCE: Operation<'static> = Operation::Check { key: NEVER, version: 0 };
 
+/// The number of a proxied request counts the connection's commands in so many bits, and its attachments above them.
+const COMMAND_BITS: u32 = 42;
+/// Marks the number of a proxied request. The numbers of a node never reach this bit.
+const PROXIED: u64 = 1 << 63;
+pub(crate) const COMMANDS_MAX: u64 = (1 << COMMAND_BITS) - 1;
+pub(crate) const ATTACHMENTS_MAX: u32 = 1 << 20;
+
+impl RequestId {
+    /// As a fence, this id excludes the requests of all earlier attachments.
+    pub(crate) fn first_of_attachment(source: u64, attachment: u32) -> RequestId {
+        RequestId { source, number: PROXIED | (u64::from(attachment) << COMMAND_BITS) }
+    }
+
+    pub(crate) fn is_proxied(self) -> bool {
+        self.number >= PROXIED
+    }
+}
+
 /// Builds an origin with replies.
 #[derive(Debug)]
 pub(crate) struct OriginReplies {

@@ -2,7 +2,7 @@
 //! command are *hidden*: they encode to nothing, and only their status is known. The tag of the reply format says
 //! which, so the leader hides them too.
 
-use crate::commands::blocking::{Awaited, POP, PROBE};
+use crate::commands::blocking::{Awaited, IS_PROXIED, IS_WAITING, POP, PROBE};
 use crate::commands::connection::WATCH;
 use crate::commands::receipts::{self, ReceiptId};
 use crate::commands::settings::POP_REDELIVERY;
@@ -113,6 +113,18 @@ impl<'a> Attempts<'a> {
         Duration::from_millis(self.session.timeout_ms.into())
     }
 
+    /// Returns how long the command may wait. A proxied command keeps its deadline from one attachment to the next.
+    pub(super) fn start_timeout(&mut self) -> Option<Duration> {
+        let timeout = self.call.awaited.timeout?;
+        let Some(attachment) = &mut self.client.attachment else { return Some(timeout) };
+        let now = self.client.host.node.shared.time.moment().deadline(0);
+        if attachment.cursor.deadline > 0 {
+            return Some(timeout.min(Duration::from_millis(attachment.cursor.deadline.saturating_sub(now))));
+        }
+        attachment.cursor.deadline = now.saturating_add(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
+        Some(timeout)
+    }
+
     pub(super) fn is_revoked(&mut self) -> Result<bool, Closed> {
         self.session.revocation.is_revoked(self.client, self.session.remote, self.session.subscriptions)
     }
@@ -141,7 +153,9 @@ impl<'a> Attempts<'a> {
 
     fn wrap(&self, command: &'static Command, receipt: &[u8]) -> Call<'static> {
         let args = &self.call.call.args;
-        let options = [&[self.is_waiting.into()], receipt].concat();
+        let waiting = if self.is_waiting { IS_WAITING } else { 0 };
+        let proxied = if self.client.attachment.is_some() { IS_PROXIED } else { 0 };
+        let options = [&[waiting | proxied], receipt].concat();
         let header = [command.name.as_bytes(), &args[self.call.awaited.keys.start], &options];
         Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
     }
@@ -218,7 +232,7 @@ impl<'a> Attempts<'a> {
     }
 
     fn may_redeliver(&self) -> bool {
-        receipts::covers(self.call.call.command)
+        receipts::covers(self.call.call.command) && self.client.attachment.is_none()
     }
 
     /// False for a command with redelivery, until this node has caught up with a leader since its start. Before that it
@@ -302,27 +316,43 @@ impl<'a> Attempts<'a> {
         if open.is_empty() {
             return Ok(true);
         }
-        let watch = Call {
-            command: &WATCH,
-            args: self.args_of([&b"WATCH"[..]].into_iter().chain(open.iter().map(|key| &args[*key]))),
-        };
+        let earlier =
+            self.client.attachment.iter().flat_map(|attachment| attachment.cursor.last_ids.split_whitespace());
+        let mut ids: Vec<String> = earlier.map(str::to_owned).collect();
+        if ids.len() != open.len() {
+            let Some(current) = self.read_last_ids(&open)? else { return Ok(false) };
+            ids = current;
+        }
+        if let Some(attachment) = &mut self.client.attachment {
+            attachment.cursor.last_ids = ids.join(" ");
+        }
+        let mut parts: Vec<&[u8]> = self.call.call.args.from(0).collect();
+        for (key, id) in open.iter().zip(&ids) {
+            parts[key + count] = id.as_bytes();
+        }
+        self.call.call.args = self.args_of(parts);
+        Ok(true)
+    }
+
+    /// Returns the last ids of the streams at these positions, or `None` if the client got an error instead.
+    fn read_last_ids(&mut self, keys: &[usize]) -> Result<Option<Vec<String>>, Closed> {
+        let names = keys.iter().map(|key| &self.call.call.args[*key]);
+        let watch = Call { command: &WATCH, args: self.args_of([&b"WATCH"[..]].into_iter().chain(names)) };
         let ReplySummary { status: Status::Conflict, index } = self.send(watch, hide::INTERIM, None)? else {
-            return Ok(false);
+            return Ok(None);
         };
-        let is_recent = self.client.wait_until_applied(index, self.timeout());
-        let mut parts: Vec<Vec<u8>> = self.call.call.args.from(0).map(<[u8]>::to_vec).collect();
-        for key in open {
-            let id = if is_recent { self.last_id(&parts[key]) } else { Err(Fault::overload(LAGGING)) };
-            match id {
-                Ok(id) => parts[key + count] = id.into_bytes(),
-                Err(fault) => {
-                    self.reply(fault);
-                    return Ok(false);
-                }
+        let ids = if self.client.wait_until_applied(index, self.timeout()) {
+            keys.iter().map(|key| self.last_id(&self.call.call.args[*key])).collect()
+        } else {
+            Err(Fault::overload(LAGGING))
+        };
+        match ids {
+            Ok(ids) => Ok(Some(ids)),
+            Err(fault) => {
+                self.reply(fault);
+                Ok(None)
             }
         }
-        self.call.call.args = self.args_of(parts.iter().map(Vec::as_slice));
-        Ok(true)
     }
 
     fn last_id(&self, key: &[u8]) -> Result<String, Fault> {

@@ -77,7 +77,7 @@ pub(super) fn run(
     sleeper: &mut Option<Sleeper>,
     input: &mut ReceiveBuffer,
 ) -> Result<Flow, Closed> {
-    let deadline = attempts.call.awaited.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+    let deadline = attempts.start_timeout().and_then(|timeout| Instant::now().checked_add(timeout));
     attempts.client.pipeline.wait_for_replies()?;
     // A client that does not read must not hold up those after it in a queue.
     attempts.client.pipeline.wait_for_client()?;
@@ -271,6 +271,9 @@ fn wait(
             last_search = search;
         }
         must_probe = outcome == Outcome::Failed;
+        if let Some(attachment) = &mut attempts.client.attachment {
+            attachment.note_blocked(&mut attempts.client.pipeline)?;
+        }
         let wake_at = if must_probe { Instant::now() + RETRY_PAUSE } else { check_at };
         if !sleeper.sleep(input, &attempts.client.bell, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
             return Ok(None);

@@ -53,15 +53,16 @@ impl Sleeper {
 
     /// Sleeps until it is woken, at most until `until`. Returns false if the client has hung up.
     pub(super) fn sleep(&self, input: &mut ReceiveBuffer, bell: &BellListener, until: Instant) -> bool {
-        if input.has_closed_tls() {
+        if input.has_received_end() {
             return false;
         }
         let signal = PollFd::from_borrowed_fd(self.wake.descriptor(), PollFlags::IN);
         let events = if input.may_read_ahead() { PollFlags::RDHUP | PollFlags::IN } else { PollFlags::RDHUP };
-        let mut descriptors = [PollFd::new(input.socket(), events), bell.poll_entry(&signal), signal];
+        let mut descriptors =
+            [PollFd::new(input.socket(), events), bell.poll_entry(&signal), input.push_entry(&signal), signal];
         // Ignore errors: after an interruption, nothing is reported as ready.
         let _ = poll(&mut descriptors, Some(&timespec(until.saturating_duration_since(Instant::now()))));
-        let [has_event, _, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
+        let [has_event, _, _, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
         if is_woken {
             self.wake.clear();
         }

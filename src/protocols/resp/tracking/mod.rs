@@ -36,7 +36,7 @@ pub(super) struct Tracking {
     /// NOLOOP.
     omits_own_writes: bool,
     /// CLIENT CACHING has made an exception for the next command or transaction.
-    has_exception: bool,
+    pub(super) has_exception: bool,
     is_held: bool,
 }
 
@@ -201,6 +201,23 @@ impl Tracking {
     /// Returns the id of the connection that gets the invalidations, or 0 if this one does.
     pub(super) fn redirect_id(&self) -> i64 {
         self.recipient.redirect_id().map_or(0, |id| id as i64)
+    }
+
+    /// Returns the options of a CLIENT TRACKING ON that gives this state, except for REDIRECT.
+    pub(super) fn options(&self) -> Vec<&[u8]> {
+        let mut options: Vec<&[u8]> = match self.selection {
+            Selection::Reads => Vec::new(),
+            Selection::OptIn => vec![b"OPTIN"],
+            Selection::OptOut => vec![b"OPTOUT"],
+            Selection::Prefixes => vec![b"BCAST"],
+        };
+        if self.omits_own_writes {
+            options.push(b"NOLOOP");
+        }
+        for prefix in &self.prefixes {
+            options.extend([&b"PREFIX"[..], &prefix[..]]);
+        }
+        options
     }
 
     /// CLIENT TRACKINGINFO.

@@ -1,0 +1,467 @@
+//! Decodes and answers the input of a proxied connection, in *rounds*. A round has commands of the leader and
+//! transactions, and ends with the first other command. The proxy keeps a round's input, and the state before it, until
+//! the round is answered and no MULTI is open. The next leader decodes that input again, and so gets the same state.
+
+use crate::connection::attachment::frames::{Demand, FrameKind};
+use crate::connection::attachment::{Attachment, Exit, cover};
+use crate::connection::client::ConnectedClient;
+use crate::connection::input::ReceiveBuffer;
+use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
+use crate::connection::proxy_input::ProxyInput;
+use crate::connection::receive::{Pause, make_room_for_request};
+use crate::dispatch::request::{Action, Request};
+use crate::forward::batch::answer_by_fate;
+use crate::forward::log_search::FoundReplies;
+use crate::forward::outcomes::Fate;
+use crate::keyspace::command::flags::PUBLISH;
+use crate::protocols::resp::encode::{self, hide};
+use crate::protocols::resp::proxied::preamble::Preamble;
+use crate::protocols::resp::proxied::resume::{DENIED, Resumed, is_user};
+use crate::protocols::resp::state::{LocalCommand, RespState};
+use crate::runtime::grants::step::Step;
+use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
+use crate::service::replies::format::{Encoded, StatusSet};
+use crate::service::replies::reply::Reply;
+use crate::service::replies::slots::ReplySlot;
+use crate::storage::files::origin::COMMANDS_MAX;
+use apexkv_client::protocol::Status;
+use std::convert::Infallible;
+use std::time::Instant;
+
+const DISAGREEMENT: Exit =
+    Exit::End("this leader refuses a command that an earlier one has accepted; give all nodes the same limits");
+const TOO_MANY_COMMANDS: Exit = Exit::End("the connection has used up its request numbers");
+const OVERTAKEN: &str = "the previous leader had no capacity for the request; nothing was done; try again";
+
+/// A Redis connection, with access to its state.
+pub(in crate::protocols::resp) trait RespProtocol: Protocol {
+    fn state(&mut self) -> &mut RespState;
+}
+
+struct Round<'a> {
+    /// Without the requests whose replies the proxy already has.
+    requests: Vec<Request<'a>>,
+    bytes: usize,
+    pause: Pause,
+}
+
+pub(super) struct ProxiedClient<'a, 'w> {
+    protocol: &'a mut dyn RespProtocol,
+    client: &'a mut ConnectedClient,
+    frames: ProxyInput<'w>,
+    preamble: Preamble,
+    /// Never empty.
+    found: Option<FoundReplies>,
+    /// See [`Resumed::doubtful_bytes`].
+    doubtful_bytes: usize,
+    /// The number of the next command to decode.
+    next: u64,
+    /// The decoded input that the proxy must keep, and whether the connection has answered any of it itself.
+    kept_bytes: usize,
+    has_session_command: bool,
+}
+
+impl<'a, 'w> ProxiedClient<'a, 'w> {
+    pub(super) fn new(
+        protocol: &'a mut dyn RespProtocol,
+        client: &'a mut ConnectedClient,
+        frames: ProxyInput<'w>,
+        resumed: Resumed,
+    ) -> Self {
+        let Resumed { preamble, found, doubtful_bytes } = resumed;
+        let next = client.attached().0.cursor.first;
+        ProxiedClient {
+            protocol,
+            client,
+            frames,
+            preamble,
+            found,
+            doubtful_bytes,
+            next,
+            kept_bytes: 0,
+            has_session_command: false,
+        }
+    }
+
+    fn attachment(&mut self) -> &mut Attachment {
+        self.client.attached().0
+    }
+
+    pub(super) fn serve(&mut self, input: &mut ReceiveBuffer) -> Result<Infallible, Exit> {
+        loop {
+            let step = Step::begin();
+            let Round { requests, bytes, pause } = self.decode(input.bytes())?;
+            if bytes > 0 {
+                self.frames.note_progress();
+            }
+            self.answer(requests, input)?;
+            drop(step);
+            input.consume(bytes);
+            self.kept_bytes += bytes;
+            self.protocol.after_requests(self.client)?;
+            match &pause {
+                Pause::Local => self.run_local(input)?,
+                Pause::Last(..) if self.found.is_some() => return Err(DISAGREEMENT),
+                Pause::Last(format, reply) => {
+                    self.client.reply(*format, reply.clone());
+                    return Err(Exit::Quit);
+                }
+                Pause::Full | Pause::Incomplete { .. } => {}
+            }
+            self.end_round()?;
+            if let Pause::Incomplete { bytes, .. } = pause {
+                self.receive_batch(input, bytes)?;
+            }
+        }
+    }
+
+    fn is_aborted(&mut self) -> bool {
+        self.protocol.state().transaction.queue.as_ref().is_some_and(|queue| queue.commands.is_none())
+    }
+
+    /// Whether the log names this command, or a later one.
+    fn is_final(&self, number: u64) -> bool {
+        self.found.as_ref().is_some_and(|found| found.fates.range(number..).next().is_some())
+    }
+
+    fn decode<'i>(&mut self, input: &'i [u8]) -> Result<Round<'i>, Exit> {
+        // Such a round ends with the transaction, or a long pipeline might never let the proxy drop its input.
+        let continues_transaction = self.protocol.activity() == Activity::Transaction;
+        let is_answered = self.next < self.attachment().cursor.answered;
+        let mut round = Round { requests: Vec::new(), bytes: 0, pause: Pause::Full };
+        while make_room_for_request(round.requests.len()) {
+            if self.next >= COMMANDS_MAX {
+                return Err(TOO_MANY_COMMANDS);
+            }
+            let decoded = self.protocol.decode(&input[round.bytes..], &Context::of(self.client));
+            let (mut request, bytes) = match decoded {
+                Decoded::Request(request, bytes) => (request, bytes),
+                Decoded::Skip(bytes) => {
+                    round.bytes += bytes;
+                    self.doubtful_bytes = self.doubtful_bytes.saturating_sub(bytes);
+                    continue;
+                }
+                Decoded::Incomplete { bytes, is_oversized } => {
+                    return Ok(Round { pause: Pause::Incomplete { bytes, is_oversized }, ..round });
+                }
+                Decoded::Local(_) | Decoded::Last(..) if is_answered => return Err(DISAGREEMENT),
+                Decoded::Local(bytes) => {
+                    self.doubtful_bytes = self.doubtful_bytes.saturating_sub(bytes);
+                    return Ok(Round { bytes: round.bytes + bytes, pause: Pause::Local, ..round });
+                }
+                Decoded::Last(format, reply, _) => return Ok(Round { pause: Pause::Last(format, reply), ..round }),
+            };
+            let is_final = self.is_final(self.next);
+            if request.has(PUBLISH) && bytes <= self.doubtful_bytes && !is_final && !is_answered {
+                let unknown = request.format.to_bytes(&Fault::new(FaultKind::Unknown, "").into());
+                request.action = Action::Done(Reply::Encoded(unknown));
+            }
+            round.bytes += bytes;
+            self.note_decoded(&request, bytes);
+            if is_answered {
+                self.check_answered()?;
+                break;
+            }
+            let is_queueing = self.protocol.state().transaction.queue.is_some();
+            let needs_confirmation =
+                request.done().is_some_and(|reply| !is_queueing || matches!(reply, Reply::Error(_)));
+            if needs_confirmation && is_final {
+                return Err(DISAGREEMENT);
+            }
+            round.requests.push(request);
+            if needs_confirmation || (continues_transaction && self.protocol.activity() != Activity::Transaction) {
+                break;
+            }
+        }
+        Ok(round)
+    }
+
+    fn note_decoded(&mut self, request: &Request<'_>, bytes: usize) {
+        self.next += 1;
+        self.doubtful_bytes = self.doubtful_bytes.saturating_sub(bytes);
+        match request.metric() {
+            Some(metric) => self.client.node().outlet.metrics.count_request(metric),
+            None => self.has_session_command = true,
+        }
+        for call in request.action.calls() {
+            self.preamble.note_call(call);
+        }
+    }
+
+    /// After the last answered command, an open transaction must be as the client was told.
+    fn check_answered(&mut self) -> Result<(), Exit> {
+        if self.next < self.attachment().cursor.answered {
+            return Ok(());
+        }
+        let was_aborted = self.attachment().cursor.is_aborted;
+        match &mut self.protocol.state().transaction.queue {
+            Some(queue) if was_aborted => queue.commands = None,
+            Some(queue) if queue.commands.is_none() => return Err(DISAGREEMENT),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn end_round(&mut self) -> Result<(), Exit> {
+        if self.next == self.attachment().cursor.answered {
+            self.attachment().cursor.is_aborted = self.is_aborted();
+        }
+        let state = self.protocol.state();
+        if state.transaction.queue.is_some() {
+            return Ok(());
+        }
+        self.preamble.update(state, self.client, std::mem::take(&mut self.has_session_command))?;
+        let (attachment, _) = self.client.attached();
+        attachment.cursor.first = self.next;
+        attachment.consumed += std::mem::take(&mut self.kept_bytes);
+        Ok(())
+    }
+
+    fn answer(&mut self, mut requests: Vec<Request<'_>>, input: &ReceiveBuffer) -> Result<(), Exit> {
+        self.protocol.before_requests(self.client);
+        let mut done = 0;
+        // Nothing runs from before the last request in the log: a refused `SET k 1` must not follow `SET k 2`.
+        while done < requests.len() && self.found.is_some() {
+            let fate = self.take_fate();
+            self.answer_from_log(&requests[done], fate)?;
+            done += 1;
+        }
+
+        let is_bulk = input.bytes().len() >= BULK_BYTES
+            || requests.last().is_some_and(|last| last.memory() >= BULK_REQUEST_BYTES);
+        let timeout_min_ms = if is_bulk { timeout_ms(self.client.node().shared.limits.request_timeout) } else { 0 };
+        for request in &mut requests[done..] {
+            request.format = encode::format(request.format.tag | hide::NO_LEADER_COUNT);
+            request.timeout_ms = request.timeout_ms.max(timeout_min_ms);
+        }
+        let mut window = requests.len();
+        let mut was_cut = false;
+        while done < requests.len() {
+            let next = &requests[done..requests.len().min(done + window)];
+            if was_cut || next.iter().any(Request::writes) {
+                self.confirm(input)?;
+            }
+            let answered = self.run(next)?;
+            if answered == 0 && was_cut {
+                return Err(Exit::Detach);
+            }
+            done += answered;
+            was_cut = answered < next.len();
+            // Submitting the whole rest after each cut would be quadratic.
+            window = 2 * answered.max(1);
+        }
+        Ok(())
+    }
+
+    /// Runs requests, and counts the answered ones. The others had no effect.
+    fn run(&mut self, requests: &[Request<'_>]) -> Result<usize, Exit> {
+        let principal = self.client.session.caller.principal();
+        let (attachment, pipeline) = self.client.attached();
+        pipeline.begin(Some(Instant::now()));
+        let submitted = attachment.submit(pipeline, requests, &principal)?;
+        let answered = attachment.wait_for_replies(pipeline, submitted)?;
+        attachment.check_replies(pipeline)?;
+        attachment.note_answered(answered);
+        Ok(answered)
+    }
+
+    /// Takes the fate of the first command without a reply, if the log names that command.
+    fn take_fate(&mut self) -> Option<Fate> {
+        let (attachment, _) = self.client.attached();
+        let fate = self.found.as_mut()?.fates.remove(&attachment.cursor.answered);
+        if self.found.take_if(|found| found.fates.is_empty()).is_some() {
+            attachment.held_floor = None;
+        }
+        fate
+    }
+
+    fn answer_from_log(&mut self, request: &Request<'_>, fate: Option<Fate>) -> Result<(), Exit> {
+        let (attachment, pipeline) = self.client.attached();
+        let _step = Step::begin();
+        let reply_bytes = if let Some(Fate::Replied { bytes, .. }) = &fate { bytes.len() } else { 0 };
+        cover(&pipeline.node, reply_bytes.max(request.memory()))?;
+        let mut out = Encoded::default();
+        match fate {
+            Some(fate) => answer_by_fate(request, fate, &pipeline.node.shared, pipeline.node.level(), &mut out),
+            None => request.answer(&Fault::overload(OVERTAKEN).into(), &mut out),
+        }
+        // Even UNKNOWN is final here.
+        out.statuses = StatusSet::default();
+        pipeline.replies.push([ReplySlot::Ready(Box::new(out))], |_| ());
+        pipeline.wait_for_client()?;
+        attachment.note_answered(1);
+        // A recorded read may be older than the tracking of its keys.
+        if let Some(tracking) = &self.protocol.state().tracking {
+            tracking.flush();
+        }
+        Ok(())
+    }
+
+    fn run_local(&mut self, input: &ReceiveBuffer) -> Result<(), Exit> {
+        self.next += 1;
+        self.has_session_command = true;
+        match &self.protocol.state().local {
+            Some(LocalCommand::FlushScripts(call)) => self.preamble.note_call(call),
+            Some(LocalCommand::Select(request, _)) => {
+                for call in request.action.calls() {
+                    self.preamble.note_call(call);
+                }
+            }
+            Some(LocalCommand::Reset) => self.preamble.note_reset(),
+            _ => {}
+        }
+        let fate = self.take_fate();
+        if self.found.is_some() {
+            return Err(DISAGREEMENT);
+        }
+        let is_blocking = matches!(self.protocol.state().local, Some(LocalCommand::Block(_)));
+        // An attempt that found nothing may have an entry too, which answers nothing.
+        let is_interim = |fate: &Fate| is_blocking && matches!(status_of(fate), Status::NotFound | Status::NotLeader);
+        match fate.filter(|fate| !is_interim(fate)) {
+            Some(fate) => self.finish_local_from_log(fate)?,
+            None => {
+                self.confirm(input)?;
+                self.run_local_here()?;
+            }
+        }
+        Ok(self.protocol.after_requests(self.client)?)
+    }
+
+    fn finish_local_from_log(&mut self, fate: Fate) -> Result<(), Exit> {
+        let state = self.protocol.state();
+        let has_succeeded = status_of(&fate) == Status::Ok;
+        let action = match state.local.take() {
+            Some(LocalCommand::Block(blocking)) => Action::Call(blocking.call),
+            Some(LocalCommand::ConfigSet(call)) => Action::Call(call),
+            Some(LocalCommand::FlushScripts(call)) => {
+                if has_succeeded {
+                    self.client.node().shared.scripts.clear();
+                }
+                Action::Call(call)
+            }
+            Some(LocalCommand::Select(request, database)) => {
+                if has_succeeded {
+                    state.database = database;
+                    state.publish();
+                }
+                request.action
+            }
+            _ => return Err(DISAGREEMENT),
+        };
+        let request = Request { action, format: state.format(), timeout_ms: 0 };
+        self.answer_from_log(&request, Some(fate))
+    }
+
+    fn run_local_here(&mut self) -> Result<(), Exit> {
+        let local = &self.protocol.state().local;
+        let may_quit = matches!(local, Some(LocalCommand::Login(_) | LocalCommand::Close(_)));
+        let subscription = if let Some(LocalCommand::Subscribe(args)) = local { Some(args.clone()) } else { None };
+        self.client.follows_writes = false;
+        self.client.pipeline.begin(Some(Instant::now()));
+        let flow = self.protocol.run_local(self.client, self.frames.wire)?;
+        let has_ended = self.client.has_ended;
+        let (attachment, pipeline) = self.client.attached();
+        pipeline.wait_for_replies()?;
+        attachment.check_replies(pipeline)?;
+        if has_ended || !attachment.framing.is_current() {
+            return Err(Exit::Detach);
+        }
+        if flow == Flow::Close {
+            return Err(if may_quit { Exit::Quit } else { Exit::Detach });
+        }
+        attachment.note_answered(1);
+
+        let state = self.protocol.state();
+        if let (Some(args), Some(subscriptions)) = (subscription, &state.subscriptions) {
+            let _step = Step::begin();
+            cover(&pipeline.node, 4 * args.working_memory())?;
+            self.preamble.note_subscriptions(&args, subscriptions, &mut attachment.preamble);
+            attachment.subscribed_at = pipeline.node.attached.get().map(|attached| attached.values.store.applied());
+        }
+        if !state.is_subscribed() {
+            attachment.subscribed_at = None;
+        }
+        Ok(())
+    }
+
+    fn demand(&mut self, demand: Demand) -> Result<(), Exit> {
+        let is_user = is_user(self.client) || self.found.is_some();
+        let (attachment, pipeline) = self.client.attached();
+        attachment.cursor.is_user = is_user;
+        Ok(attachment.send_checkpoint(pipeline, demand)?)
+    }
+
+    /// Waits until the proxy has all replies so far.
+    fn confirm(&mut self, input: &ReceiveBuffer) -> Result<(), Exit> {
+        if self.attachment().may_write() {
+            return Ok(());
+        }
+        self.demand(Demand::Confirmation)?;
+        self.frames.note_progress();
+        if self.frames.next_header(self.client, input)? != (FrameKind::Confirmation, 0) {
+            return Err(Exit::MALFORMED);
+        }
+        self.frames.note_progress();
+        self.attachment().note_confirmed();
+        Ok(())
+    }
+
+    /// Asks for more input, and sends pushes until it arrives. The incomplete request has at least `request_bytes`.
+    fn receive_batch(&mut self, input: &mut ReceiveBuffer, request_bytes: usize) -> Result<(), Exit> {
+        let began = Instant::now();
+        self.protocol.state().publish_activity(Some(began), false);
+        self.demand(if self.client.session.caller.is_unauthenticated() { Demand::SmallBatch } else { Demand::Batch })?;
+        let mut is_idle = false;
+        let length = loop {
+            let header = self.frames.poll_header(self.client, true)?;
+            self.client.listen_to_bell();
+            if !self.attachment().framing.is_current() {
+                return Err(Exit::Detach);
+            }
+            if self.protocol.is_revoked(self.client)? {
+                return Err(DENIED);
+            }
+            match header {
+                Some((FrameKind::Batch, length)) => break length,
+                Some(_) => return Err(Exit::MALFORMED),
+                None => {}
+            }
+            let (attachment, pipeline) = self.client.attached();
+            if attachment.is_checkpoint_due(false) {
+                attachment.send_checkpoint(pipeline, Demand::Nothing)?;
+            }
+            if !input.bytes().is_empty() {
+                self.frames.deadline(self.client, input)?;
+            } else if !is_idle && began.elapsed() >= self.client.node().shared.limits.idle_time {
+                is_idle = true;
+                self.enter_idle(input, began);
+            }
+        };
+        if is_idle {
+            *input.transport().idle_since.lock() = None;
+        }
+        self.attachment().note_confirmed();
+        self.frames.read_payload(self.client, length, input, request_bytes)
+    }
+
+    /// Frees memory, and offers the connection's slot to others unless the proxy would attach again at once.
+    fn enter_idle(&mut self, input: &mut ReceiveBuffer, since: Instant) {
+        input.shrink();
+        self.frames.wire.shrink();
+        self.protocol.shrink();
+        let (attachment, pipeline) = self.client.attached();
+        pipeline.replies.with(|slots| {
+            slots.shrink();
+            attachment.framing.shrink();
+        });
+        if !attachment.awaits_pushes && self.kept_bytes == 0 {
+            *input.transport().idle_since.lock() = Some(since);
+        }
+    }
+}
+
+/// A reply that was too long for the log belongs to a request that took effect.
+fn status_of(fate: &Fate) -> Status {
+    if let Fate::Replied { status, .. } = fate { Status::from_byte(*status) } else { Status::Ok }
+}

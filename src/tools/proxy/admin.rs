@@ -1,0 +1,45 @@
+//! The health checks and metrics of a proxy.
+
+use super::shared::Proxy;
+use super::view::{ClusterView, Target};
+use crate::admin::http::HttpResponse;
+use crate::admin::prometheus::{CONTENT_TYPE, MetricsText};
+use crate::runtime::metrics::MetricValue;
+use std::sync::atomic::Ordering::SeqCst;
+
+pub(super) fn respond(proxy: &Proxy, path: &str) -> HttpResponse {
+    match path {
+        "/livez" => HttpResponse::text("200 OK", "ok"),
+        "/readyz" if proxy.look(ClusterView::has_target) => HttpResponse::text("200 OK", "ok"),
+        "/readyz" => HttpResponse::text("503 Service Unavailable", "no leader is reachable"),
+        "/metrics" => HttpResponse::page(CONTENT_TYPE, metrics(proxy)),
+        _ => HttpResponse::text("404 Not Found", "a proxy serves /livez, /readyz and /metrics"),
+    }
+}
+
+fn metrics(proxy: &Proxy) -> String {
+    let mut text = MetricsText::default();
+    let target = proxy.route().target;
+    let is_plain = matches!(target, Target::Plain(_));
+    let has_leader = is_plain || matches!(target, Target::Leader(_));
+    text.gauge("proxy_has_leader", "Whether a leader is reachable.", has_leader.into());
+    text.gauge("proxy_relays_plainly", "Whether the cluster is too old to resume connections.", is_plain.into());
+    text.gauge("proxy_connections", "Open connections of applications.", proxy.connections.count() as f64);
+    text.gauge("proxy_memory_bytes", "Buffered requests, replies and state.", proxy.memory.load(SeqCst) as f64);
+    text.gauge("proxy_memory_limit_bytes", "The value of --memory.", proxy.settings.memory_max as f64);
+    let pauses = proxy.pauses.get();
+    text.counter("proxy_resumptions_total", "Connections that have continued after a pause.", pauses.count() as f64);
+    text.value(
+        "proxy_pause_seconds",
+        "Time from the loss of a leader until a connection advanced.",
+        &MetricValue::Times(pauses),
+    );
+    for (reason, (count, _)) in &proxy.closes {
+        text.counter(
+            &format!("proxy_closes_total{{reason=\"{reason}\"}}"),
+            "Connections that have ended.",
+            count.get() as f64,
+        );
+    }
+    text.finish()
+}

@@ -1,0 +1,279 @@
+//! The thread of an application's connection: moves bytes between the sockets and the connection's state.
+
+use super::link::{Backoff, Link, poll_entry, receive_into, sleep};
+use super::resumable::{Close, Resumable};
+use super::shared::{Application, Proxy};
+use super::view::{NodeAddress, Route, SILENCE_MAX, Target};
+use crate::connection::attachment::frames::{HEADER_BYTES, PAYLOAD_BYTES_MAX, read_frame};
+use crate::net::sockets::{NonBlocking, WithDeadline};
+use crate::runtime::bell::BellListener;
+use std::convert::Infallible;
+use std::io::{self, ErrorKind, Write};
+use std::net::Shutdown;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+/// After the last reply, input is discarded for so long. A reset would destroy replies in transit.
+const LINGER_TIME: Duration = Duration::from_secs(1);
+/// The first timeout of a dial, and of the welcome: a load balancer may have chosen a frozen node. The timeout doubles
+/// each time that it passes, because a new leader may have thousands of handshakes to do.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) fn serve(proxy: &Proxy, application: &Application) {
+    let mut bell = BellListener::default();
+    bell.listen(&proxy.bell);
+    let (route, committed) = proxy.look(|view| (view.route.clone(), Arc::clone(&view.committed)));
+    let mut connection = ProxiedConnection {
+        proxy,
+        application,
+        state: Resumable::new(rand::random()),
+        route,
+        committed,
+        bell,
+        link: None,
+        has_attached: false,
+        backoff: Backoff::default(),
+        dial_at: Instant::now(),
+        answer_timeout: ANSWER_TIMEOUT,
+        dialed_at: Instant::now(),
+        waiting_since: None,
+        was_paused: false,
+    };
+    let Err(close) = connection.run();
+    connection.link = None;
+    proxy.note_close(if application.is_evicted.load(SeqCst) { &Close::Memory } else { &close });
+    // Ignore errors: the application may have disconnected.
+    let _ = connection.finish();
+    drop(connection);
+    proxy.charge(application, 0);
+}
+
+struct ProxiedConnection<'a> {
+    proxy: &'a Proxy,
+    application: &'a Application,
+    state: Resumable,
+    route: Route,
+    committed: Arc<AtomicU64>,
+    bell: BellListener,
+    link: Option<Link>,
+    has_attached: bool,
+    backoff: Backoff,
+    dial_at: Instant,
+    answer_timeout: Duration,
+    /// When the link was opened.
+    dialed_at: Instant,
+    /// Since when the connection waits to be attached, or to advance after a pause.
+    waiting_since: Option<Instant>,
+    was_paused: bool,
+}
+
+impl ProxiedConnection<'_> {
+    fn run(&mut self) -> Result<Infallible, Close> {
+        loop {
+            self.follow_route()?;
+            match &self.route.target {
+                Target::Outage => return Err(Close::NoLeader),
+                Target::Plain(_) if self.has_attached => return Err(Close::OldCluster),
+                Target::Plain(address) => return self.relay(&address.clone()),
+                Target::Leader(_) | Target::Unknown => {}
+            }
+            self.send()?;
+            let mut wake_at = self.follow_pause()?;
+            if self.link.is_some() && !self.state.is_welcome() {
+                if self.dialed_at.elapsed() >= self.answer_timeout {
+                    self.give_up(self.dialed_at)?;
+                    continue;
+                }
+                wake_at = Some(self.dialed_at + self.answer_timeout);
+            }
+            if self.link.is_none() && self.state.needs_attachment() {
+                match self.route.target.clone() {
+                    Target::Leader(address) if Instant::now() >= self.dial_at => {
+                        self.attach(&address, wake_at)?;
+                        continue;
+                    }
+                    Target::Leader(_) => wake_at = Some(self.dial_at),
+                    _ if !self.state.is_paused() => {
+                        self.state.detach()?;
+                        continue;
+                    }
+                    _ => {}
+                }
+            }
+            self.proxy.charge(self.application, self.state.memory() + self.link.as_ref().map_or(0, Link::memory));
+            self.receive(wake_at)?;
+        }
+    }
+
+    fn follow_route(&mut self) -> Result<(), Close> {
+        if !self.bell.has_rung() {
+            return Ok(());
+        }
+        self.bell.listen(&self.proxy.bell);
+        let before = std::mem::replace(&mut self.route, self.proxy.route());
+        if self.route.outages != before.outages {
+            return Err(Close::NoLeader);
+        }
+        if self.route.term != before.term && self.link.is_some() {
+            self.detach()?;
+        }
+        self.backoff = Backoff::default();
+        self.dial_at = Instant::now();
+        Ok(())
+    }
+
+    /// Measures a pause. Returns until when a leader must have taken the connection on.
+    fn follow_pause(&mut self) -> Result<Option<Instant>, Close> {
+        self.was_paused |= self.state.is_paused();
+        if self.state.needs_attachment() && !self.state.is_attached() {
+            let deadline = *self.waiting_since.get_or_insert_with(Instant::now) + self.proxy.settings.patience;
+            return if Instant::now() < deadline { Ok(Some(deadline)) } else { Err(Close::NoResumption) };
+        }
+        self.end_pause();
+        Ok(None)
+    }
+
+    fn end_pause(&mut self) {
+        if let Some(since) = self.waiting_since.take_if(|_| !self.state.is_paused()) {
+            if self.was_paused {
+                self.proxy.pauses.observe(since.elapsed());
+            }
+            self.was_paused = false;
+            self.answer_timeout = ANSWER_TIMEOUT;
+            self.backoff = Backoff::default();
+        }
+    }
+
+    fn attach(&mut self, address: &NodeAddress, deadline: Option<Instant>) -> Result<(), Close> {
+        let is_wanted = || !self.bell.has_rung() && deadline.is_none_or(|deadline| Instant::now() < deadline);
+        let began = Instant::now();
+        let Ok(mut link) = self.proxy.dial(address, self.answer_timeout, &is_wanted) else {
+            return self.give_up(began);
+        };
+        self.dialed_at = Instant::now();
+        let cluster = self.route.cluster.expect("a leader has named its cluster");
+        self.state.attach(cluster, self.route.term, &self.proxy.settings.name, link.unsent.tail())?;
+        self.has_attached = true;
+        self.link = Some(link);
+        Ok(())
+    }
+
+    /// Ends an attempt to attach that has had no answer `since` then.
+    fn give_up(&mut self, since: Instant) -> Result<(), Close> {
+        if since.elapsed() >= self.answer_timeout {
+            self.answer_timeout *= 2;
+        }
+        self.detach()
+    }
+
+    fn detach(&mut self) -> Result<(), Close> {
+        if self.state.is_attached() {
+            self.end_pause();
+        }
+        self.link = None;
+        self.dial_at = Instant::now() + self.backoff.next_pause();
+        self.state.detach()
+    }
+
+    fn send(&mut self) -> Result<(), Close> {
+        // A recent floor keeps the search of the next leader short.
+        let committed = self.committed.fetch_max(self.state.floor(), SeqCst);
+        let delivered = self.deliver(self.state.released())?;
+        self.state.note_delivered(delivered);
+        let Some(link) = &mut self.link else { return self.state.pass_input(committed, &mut Vec::new()) };
+        self.state.pass_input(committed, link.unsent.tail())?;
+        // Ignore errors: the next receives show the leader's last frames, and then the end of the link.
+        let _ = link.send();
+        Ok(())
+    }
+
+    /// Sends the application as much as its socket takes.
+    fn deliver(&self, bytes: &[u8]) -> Result<usize, Close> {
+        if bytes.is_empty() {
+            return Ok(0);
+        }
+        NonBlocking(&self.application.socket).write(bytes).map_err(|_| Close::Application)
+    }
+
+    fn receive(&mut self, wake_at: Option<Instant>) -> Result<(), Close> {
+        let application =
+            poll_entry(&self.application.socket, self.state.takes_input(), !self.state.released().is_empty());
+        let leader = self.link.as_ref().map_or(application.clone(), |link| link.poll_entry(self.state.takes_frames()));
+        let limit = wake_at.map(|time| time.saturating_duration_since(Instant::now()));
+        let [_, has_input, has_frames] = sleep([self.bell.poll_entry(&application), application, leader], limit);
+        if has_input {
+            self.receive_input()?;
+        }
+        let Some(link) = self.link.as_mut().filter(|_| has_frames) else { return Ok(()) };
+        let received = link.receive();
+        loop {
+            match read_frame(link.received.bytes()) {
+                Ok(Some((kind, payload))) => {
+                    self.state.receive(kind, payload, link.unsent.tail())?;
+                    link.received.consume(HEADER_BYTES + payload.len());
+                }
+                Ok(None) if received.is_ok() => return Ok(()),
+                // A node without a free slot answers in RESP.
+                Ok(None) | Err(_) => return self.detach(),
+            }
+        }
+    }
+
+    fn receive_input(&mut self) -> Result<(), Close> {
+        match receive_into(&self.application.socket, self.state.input.tail()) {
+            _ if self.application.is_evicted.load(SeqCst) => return Err(Close::Memory),
+            Ok(()) => {}
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof && !self.state.has_hung_up => {
+                self.state.has_hung_up = true
+            }
+            Err(_) => return Err(Close::Application),
+        }
+        Ok(())
+    }
+
+    /// Passes the bytes of both sides on unchanged, until the node closes the connection.
+    fn relay(&mut self, address: &NodeAddress) -> Result<Infallible, Close> {
+        let mut link = self.proxy.dial(address, SILENCE_MAX, &|| true).map_err(|_| Close::OldCluster)?;
+        link.allow_backpressure().map_err(|_| Close::OldCluster)?;
+        let mut is_open = true;
+        while is_open {
+            if !link.has_unsent() {
+                std::mem::swap(&mut link.unsent, &mut self.state.input);
+            }
+            // Ignore errors: the next receives show the node's last replies, and then the end of the link.
+            let _ = link.send();
+            if self.state.has_hung_up && self.state.input.is_empty() && !link.has_unsent() {
+                let _ = link.socket.shutdown(Shutdown::Write);
+            }
+            let delivered = self.deliver(link.received.bytes())?;
+            link.received.consume(delivered);
+            self.proxy.charge(self.application, self.state.memory() + link.memory());
+            let application = poll_entry(&self.application.socket, self.state.takes_input(), !link.received.is_empty());
+            let node = poll_entry(
+                &link.socket,
+                link.received.len() < PAYLOAD_BYTES_MAX,
+                link.has_unsent() || !self.state.input.is_empty(),
+            );
+            let [has_input, has_replies] = sleep([application, node], None);
+            if has_input {
+                self.receive_input()?;
+            }
+            if has_replies {
+                is_open = link.receive().is_ok();
+            }
+        }
+        let is_delivered = self.deliver_last(link.received.bytes()).is_ok();
+        Err(if is_delivered && !self.state.has_hung_up { Close::OldCluster } else { Close::Application })
+    }
+
+    fn deliver_last(&self, bytes: &[u8]) -> io::Result<()> {
+        WithDeadline::new(&self.application.socket, self.proxy.settings.patience).write_all(bytes)
+    }
+
+    fn finish(&self) -> io::Result<()> {
+        self.deliver_last(self.state.released())?;
+        self.application.socket.shutdown(Shutdown::Write)?;
+        io::copy(&mut WithDeadline::new(&self.application.socket, LINGER_TIME), &mut io::sink()).map(drop)
+    }
+}

@@ -1,0 +1,224 @@
+//! `apexkv proxy`: holds an application's Redis connections, and has each new leader resume them. The leader's side is
+//! in `src/connection/attachment/`.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `resumable`, `connection` | the state of one connection; its thread |
+//! | `view`, `status_links` | who leads; the threads that find out |
+//! | `link`, `byte_queue` | sockets to nodes; buffers |
+//! | `shared`, `admin` | the state of the process; health checks and metrics |
+
+mod admin;
+mod byte_queue;
+mod connection;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
+mod link;
+mod resumable;
+mod shared;
+mod status_links;
+mod view;
+
+use self::shared::{Application, Proxy, Settings};
+use crate::admin::http;
+use crate::error::{Error, Result};
+use crate::net::accept::{self, Acceptor};
+use crate::raft::NodeId;
+use crate::runtime::notices::Notices;
+use crate::runtime::threads::{CONNECTION_STACK, spawn, spawn_with_stack};
+use crate::runtime::{log_output, notify, system};
+use apexkv_client::tls::client_config;
+use apexkv_client::tls::files::CaBundle;
+use apexkv_client::{check_endpoint, input};
+use rustix::process::{Resource, getrlimit};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// How long connections wait for a leader.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// How long connections are served after SIGTERM. Kubernetes kills a pod after 30 s.
+const STOP_TIME: Duration = Duration::from_secs(25);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
+const TICK: Duration = Duration::from_millis(50);
+/// The descriptors that connections leave for status links and the admin port.
+const SPARE_FILES: u64 = 64;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ProxyArguments {
+    /// Client addresses of some nodes, or of a load balancer before them
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint, default_value = "127.0.0.1:9001", env = "APEXKV_ENDPOINTS")]
+    endpoints: Vec<String>,
+    /// Directory with ca.pem; turns on TLS to the nodes. No other file is read
+    #[arg(long, value_name = "DIR", env = "APEXKV_TLS_DIR")]
+    tls_dir: Option<PathBuf>,
+    /// Address for applications, without TLS
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
+    listen: String,
+    /// Address for /livez, /readyz and /metrics, without TLS or a login [default: none]
+    #[arg(long, value_name = "HOST:PORT")]
+    listen_admin: Option<String>,
+    /// Allow a --listen that other machines can reach. Anyone on that network can intercept secrets
+    #[arg(long)]
+    insecure: bool,
+    /// Limit on the buffers of all connections. Above it, the largest connection is closed
+    #[arg(long, value_name = "SIZE", value_parser = input::binary_size, default_value = "256MiB")]
+    memory: u64,
+    /// Format of log messages
+    #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", env = "APEXKV_LOG_FORMAT")]
+    log_format: log_output::Format,
+}
+
+fn endpoint(text: &str) -> std::result::Result<String, String> {
+    let address = input::address(text)?;
+    check_endpoint(&address)?;
+    Ok(address)
+}
+
+/// Serves until a signal stops the process.
+pub(super) fn run(arguments: &ProxyArguments) -> Result<()> {
+    log_output::install(log::LevelFilter::Info, arguments.log_format)?;
+    log_output::install_panic_hook();
+    system::raise_open_files();
+    let signals = Signals::new([SIGHUP, SIGINT, SIGTERM]).map_err(Error::io("handle signals"))?;
+    let served = start(arguments).map(|proxy| supervise(&proxy, arguments.tls_dir.as_deref(), signals));
+    log_output::drain();
+    served
+}
+
+fn start(arguments: &ProxyArguments) -> Result<Arc<Proxy>> {
+    let listeners = listen("--listen", &arguments.listen, arguments.insecure)?;
+    let address = listeners[0].local_addr().map_err(Error::io("read the listening address"))?;
+    let proxy = Arc::new(Proxy::new(Settings {
+        name: format!("{}:{}", host_name(), address.port()),
+        endpoints: arguments.endpoints.clone(),
+        memory_max: usize::try_from(arguments.memory).unwrap_or(usize::MAX),
+        patience: patience(),
+    }));
+    load_cas(&proxy, arguments.tls_dir.as_deref()).map_err(Error::Config)?;
+    // The first ring creates the descriptor on which connections listen.
+    proxy.bell.ring()?;
+    if let Some(admin_address) = &arguments.listen_admin {
+        let proxy = Arc::clone(&proxy);
+        http::start(&listen("--listen-admin", admin_address, true)?, None, move |request, _| {
+            admin::respond(&proxy, &request.path)
+        })?;
+    }
+    for endpoint in arguments.endpoints.clone() {
+        let proxy = Arc::clone(&proxy);
+        spawn("endpoint", move || status_links::follow_endpoint(&proxy, &endpoint))?;
+    }
+    let accepting = Arc::clone(&proxy);
+    Acceptor::start("proxy", &listeners, move |socket| admit(&accepting, socket))?;
+    log_output::say("ready", &format!("the proxy listens on redis://{address}"));
+    notify::ready();
+    Ok(proxy)
+}
+
+/// Returns at least one listener.
+fn listen(flag: &str, name: &str, may_be_public: bool) -> Result<Vec<TcpListener>> {
+    let refusal = |problem: &str| Error::Config(format!("{flag} {name}: {problem}"));
+    let resolved = name.to_socket_addrs().map_err(|error| refusal(&format!("{error}; write HOST:PORT")))?;
+    let mut listeners = Vec::new();
+    for address in resolved.collect::<BTreeSet<SocketAddr>>() {
+        if !address.ip().is_loopback() && !may_be_public {
+            return Err(refusal(
+                "secrets would cross the network unencrypted; use 127.0.0.1, or add --insecure on a private network",
+            ));
+        }
+        match accept::listen(address) {
+            Ok(listener) => listeners.push(listener),
+            Err(Error::Io { source, .. }) if accept::is_foreign(&source) => {}
+            Err(error) => return Err(refusal(&format!("{error}; choose another port"))),
+        }
+    }
+    if listeners.is_empty() { Err(refusal("this machine does not have that address")) } else { Ok(listeners) }
+}
+
+fn host_name() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    name.chars().filter(char::is_ascii_graphic).collect()
+}
+
+/// In debug builds, tests can shorten this time.
+fn patience() -> Duration {
+    let chosen = std::env::var("APEXKV_TEST_PATIENCE_MS").ok().filter(|_| cfg!(debug_build));
+    chosen.and_then(|text| text.parse().ok()).map_or(PATIENCE, Duration::from_millis)
+}
+
+/// The proxy shows no certificate, because every client would get its rights.
+fn load_cas(proxy: &Proxy, directory: Option<&Path>) -> std::result::Result<(), String> {
+    if let Some(directory) = directory {
+        let config = client_config(&CaBundle::read(directory)?, None)?;
+        *proxy.tls.lock() = Some(Arc::new(config));
+    }
+    Ok(())
+}
+
+fn admit(proxy: &Arc<Proxy>, mut socket: TcpStream) -> Result<()> {
+    // Each connection must be able to attach again.
+    let connections_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).saturating_sub(SPARE_FILES) / 2;
+    if proxy.connections.count() as u64 >= connections_max {
+        // Ignore errors: the application may have disconnected.
+        let _ = socket.write_all(b"-ERR max number of clients reached\r\n");
+        proxy.note_close(&resumable::Close::OpenFiles);
+        return Ok(());
+    }
+    if socket.set_nodelay(true).and_then(|()| socket2::SockRef::from(&socket).set_keepalive(true)).is_err() {
+        return Ok(());
+    }
+    let application = proxy.connections.open(|_| Application::new(socket));
+    let proxy = Arc::clone(proxy);
+    spawn_with_stack(CONNECTION_STACK, "connection", move || connection::serve(&proxy, &application)).map(drop)
+}
+
+/// The main thread's loop. After a signal, it returns once no connection is left; after a second signal, at once.
+fn supervise(proxy: &Arc<Proxy>, tls_dir: Option<&Path>, mut signals: Signals) {
+    let mut followers = BTreeMap::new();
+    let notices = Notices::default();
+    let mut reload_at = Instant::now() + RELOAD_INTERVAL;
+    let mut stop_at = None;
+    while stop_at.is_none_or(|time| Instant::now() < time && proxy.connections.count() > 0) {
+        std::thread::sleep(TICK);
+        let now = Instant::now();
+        for signal in signals.pending() {
+            if signal == SIGHUP {
+                reload_at = now;
+            } else if stop_at.is_some() {
+                return;
+            } else {
+                log_output::say("stopping", "stopping once no connection is left; a second signal stops at once");
+                stop_at = Some(now + STOP_TIME);
+            }
+        }
+        if now >= reload_at {
+            reload_at = now + RELOAD_INTERVAL;
+            if let Err(problem) = load_cas(proxy, tls_dir)
+                && notices.changed("ca", &problem)
+            {
+                log::warn!(target: "settings", "{problem}; the proxy keeps its CA");
+            }
+        }
+        proxy.update(|view| view.tick(now, proxy.settings.patience));
+        follow_new_members(proxy, &mut followers);
+    }
+}
+
+fn follow_new_members(proxy: &Arc<Proxy>, followers: &mut BTreeMap<NodeId, JoinHandle<()>>) {
+    followers.retain(|_, thread| !thread.is_finished());
+    let new: Vec<NodeId> =
+        proxy.look(|view| view.members.keys().copied().filter(|member| !followers.contains_key(member)).collect());
+    for member in new {
+        let proxy = Arc::clone(proxy);
+        // After an error, the next tick tries again.
+        if let Ok(thread) = spawn("member", move || status_links::follow_member(&proxy, member)) {
+            followers.insert(member, thread);
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! One connection of an application, through all its attachments. It uses no threads, sockets or clocks, and looks into
+//! neither requests nor replies.
+
+use super::byte_queue::ByteQueue;
+use crate::connection::attachment::frames::{
+    Checkpoint, Demand, FrameKind, Greeting, OPENING, PAYLOAD_BYTES_MAX, SMALL_PAYLOAD_BYTES, TEXT_BYTES_MAX,
+};
+use crate::storage::files::fields::Malformed;
+use crate::storage::files::origin::ATTACHMENTS_MAX;
+
+/// More output than this streams through without a checkpoint. So much may also wait for the application.
+pub(super) const HELD_BYTES_MAX: usize = 4 << 20;
+/// So much input is read ahead while the application reads its replies.
+const READ_AHEAD_BYTES: usize = 2 * PAYLOAD_BYTES_MAX;
+/// A request may be what crashes the leaders.
+const LEADERS_MAX: usize = 3;
+
+/// Why a connection ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Close {
+    /// The application has hung up, or has sent QUIT.
+    Application,
+    /// The leader gives this reason.
+    Leader(String),
+    NoLeader,
+    NoResumption,
+    BrokenReply,
+    Crashes,
+    Memory,
+    OldCluster,
+    OpenFiles,
+    Protocol(String),
+}
+
+impl Close {
+    /// All reasons in the metrics.
+    pub(super) const LABELS: [&str; 10] = [
+        "application",
+        "leader",
+        "no_leader",
+        "no_resumption",
+        "broken_reply",
+        "crashes",
+        "memory",
+        "old_cluster",
+        "open_files",
+        "protocol",
+    ];
+
+    /// Returns the reason for the metrics, and for the log.
+    pub(super) fn label_and_text(&self) -> (&'static str, &str) {
+        match self {
+            Close::Application => ("application", "the application has ended it"),
+            Close::Leader(reason) => ("leader", reason),
+            Close::NoLeader => ("no_leader", "no leader is reachable; check the nodes with `apexkv-client status`"),
+            Close::NoResumption => (
+                "no_resumption",
+                "no leader has resumed it in time; check the network, and the leader's --max-connections",
+            ),
+            Close::BrokenReply => {
+                ("broken_reply", "the leader has failed within over 4 MiB of replies; ask for less at a time")
+            }
+            Close::Crashes => {
+                ("crashes", "three leaders in a row have failed during one request; see the logs of the nodes")
+            }
+            Close::Memory => {
+                ("memory", "it was the largest when memory ran out; read replies sooner, or raise --memory")
+            }
+            Close::OldCluster => {
+                ("old_cluster", "the leader cannot resume connections, or has failed; upgrade all nodes")
+            }
+            Close::OpenFiles => ("open_files", "the proxy has too few file descriptors; raise its ulimit -n"),
+            Close::Protocol(reason) => ("protocol", reason),
+        }
+    }
+}
+
+impl From<Malformed> for Close {
+    fn from(Malformed(found): Malformed) -> Close {
+        Close::Protocol(format!("the leader has sent {found}"))
+    }
+}
+
+/// What ends with an attachment.
+#[derive(Default)]
+struct AttachmentState {
+    term: u64,
+    is_welcome: bool,
+    has_checkpoint: bool,
+    /// How much of the input the leader has got.
+    sent: usize,
+    /// The most that the leader takes in the next batch, or 0 unless it waits for one.
+    batch_bytes: usize,
+    knows_of_hang_up: bool,
+    preamble_change: Vec<u8>,
+}
+
+#[derive(Default)]
+pub(super) struct Resumable {
+    secret: u128,
+    attachments: u32,
+    attachment: AttachmentState,
+    /// The application's requests from the cursor on.
+    pub(super) input: ByteQueue,
+    /// How much of the input any leader has got.
+    sent_to_any: usize,
+    pub(super) has_hung_up: bool,
+    /// The application may have the first `released` bytes. The others wait for a checkpoint.
+    output: ByteQueue,
+    released: usize,
+    is_streaming: bool,
+    cursor: Vec<u8>,
+    preamble: Vec<u8>,
+    awaits_pushes: bool,
+    floor: u64,
+    /// Whether a request without a reply may have run, at the latest in `last_term`.
+    may_have_run: bool,
+    last_term: u64,
+    /// The terms whose leaders have got input since the connection last advanced.
+    tried_terms: Vec<u64>,
+    /// Whether the connection has lost or lacked a leader, and has not advanced since.
+    is_paused: bool,
+}
+
+impl Resumable {
+    pub(super) fn new(secret: u128) -> Resumable {
+        Resumable { secret, ..Resumable::default() }
+    }
+
+    /// An idle connection costs a new leader nothing.
+    pub(super) fn needs_attachment(&self) -> bool {
+        self.awaits_pushes || !self.input.is_empty()
+    }
+
+    pub(super) fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    pub(super) fn is_welcome(&self) -> bool {
+        self.attachment.is_welcome
+    }
+
+    /// Whether a leader has taken the connection on.
+    pub(super) fn is_attached(&self) -> bool {
+        self.attachment.has_checkpoint
+    }
+
+    /// An application that does not read may still be writing its pipeline, and both sides would hang.
+    pub(super) fn takes_input(&self) -> bool {
+        !self.has_hung_up && (self.released > 0 || self.input.len() - self.attachment.sent < READ_AHEAD_BYTES)
+    }
+
+    /// A subscriber may go on subscribing long before it reads.
+    pub(super) fn takes_frames(&self) -> bool {
+        self.awaits_pushes || self.released < HELD_BYTES_MAX
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.input.memory() + self.output.memory() + self.preamble.len() + self.attachment.preamble_change.len()
+    }
+
+    /// Returns the output that the application may have.
+    pub(super) fn released(&self) -> &[u8] {
+        &self.output.bytes()[..self.released]
+    }
+
+    pub(super) fn note_delivered(&mut self, count: usize) {
+        self.output.consume(count);
+        self.released -= count;
+    }
+
+    /// Begins an attachment. Like the other methods with `out`, it appends what the leader must get.
+    pub(super) fn attach(&mut self, cluster: u128, term: u64, proxy: &str, out: &mut Vec<u8>) -> Result<(), Close> {
+        if self.attachments == ATTACHMENTS_MAX {
+            return Err(Close::Protocol("it has used up its attachment numbers".to_owned()));
+        }
+        self.attachments += 1;
+        self.attachment.term = term;
+        let greeting = Greeting {
+            cluster,
+            term,
+            secret: self.secret,
+            attachment: self.attachments,
+            last_term: self.last_term,
+            floor: self.may_have_run.then_some(self.floor),
+            resent_bytes: self.sent_to_any as u64,
+            preamble_bytes: self.preamble.len() as u64,
+            proxy: proxy.to_owned(),
+            cursor: self.cursor.clone(),
+        };
+        out.extend_from_slice(OPENING);
+        greeting.put(out);
+        Ok(())
+    }
+
+    /// Goes back to the last checkpoint, because the attachment has broken or cannot be made.
+    pub(super) fn detach(&mut self) -> Result<(), Close> {
+        self.attachment = AttachmentState::default();
+        self.output.truncate(self.released);
+        self.is_paused = self.needs_attachment();
+        if self.is_streaming { Err(Close::BrokenReply) } else { Ok(()) }
+    }
+
+    /// Passes on what the application has done. `committed` is an index that a leader has reported.
+    pub(super) fn pass_input(&mut self, committed: u64, out: &mut Vec<u8>) -> Result<(), Close> {
+        let AttachmentState { term, sent, batch_bytes, .. } = self.attachment;
+        if self.has_hung_up {
+            let is_answered = sent == self.input.len() && (batch_bytes > 0 || !self.is_attached());
+            // The library may repeat its requests on another connection.
+            let would_run_late = self.is_paused && sent == 0;
+            if is_answered || would_run_late {
+                return Err(Close::Application);
+            }
+            if self.is_attached() && !self.attachment.knows_of_hang_up {
+                self.attachment.knows_of_hang_up = true;
+                FrameKind::HangUp.put(&[], out);
+            }
+        }
+        let end = self.input.len().min(sent + batch_bytes);
+        if end == sent {
+            return Ok(());
+        }
+        if !self.tried_terms.contains(&term) {
+            self.tried_terms.push(term);
+        }
+        if self.tried_terms.len() > LEADERS_MAX {
+            return Err(Close::Crashes);
+        }
+        if !self.may_have_run {
+            self.floor = self.floor.max(committed);
+        }
+        self.may_have_run = true;
+        self.last_term = term;
+        FrameKind::Batch.put(&self.input.bytes()[sent..end], out);
+        self.attachment.sent = end;
+        self.attachment.batch_bytes = 0;
+        self.sent_to_any = self.sent_to_any.max(end);
+        Ok(())
+    }
+
+    /// Handles a frame of the leader.
+    pub(super) fn receive(&mut self, kind: FrameKind, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Close> {
+        match kind {
+            FrameKind::Output => {
+                self.output.tail().extend_from_slice(payload);
+                self.is_streaming |= self.output.len() - self.released > HELD_BYTES_MAX;
+                if self.is_streaming {
+                    self.released = self.output.len();
+                }
+            }
+            FrameKind::Checkpoint => self.reach(Checkpoint::read(payload)?, out)?,
+            FrameKind::Preamble => self.attachment.preamble_change.extend_from_slice(payload),
+            FrameKind::Welcome if !self.is_welcome() => {
+                self.attachment.is_welcome = true;
+                for part in self.preamble.chunks(SMALL_PAYLOAD_BYTES) {
+                    FrameKind::Preamble.put(part, out);
+                }
+            }
+            FrameKind::Quit => {
+                self.released = self.output.len();
+                return Err(Close::Application);
+            }
+            FrameKind::End => {
+                return Err(Close::Leader(
+                    String::from_utf8_lossy(&payload[..payload.len().min(TEXT_BYTES_MAX)]).into_owned(),
+                ));
+            }
+            other => return Err(Malformed(format!("an unexpected frame of kind {other:?}")).into()),
+        }
+        Ok(())
+    }
+
+    fn reach(&mut self, checkpoint: Checkpoint<'_>, out: &mut Vec<u8>) -> Result<(), Malformed> {
+        let attachment = &mut self.attachment;
+        let consumed = checkpoint.consumed as usize;
+        attachment.sent = attachment
+            .sent
+            .checked_sub(consumed)
+            .ok_or_else(|| Malformed("a checkpoint beyond its input".to_owned()))?;
+        attachment.has_checkpoint = true;
+        self.input.consume(consumed);
+        self.sent_to_any -= consumed;
+        self.released = self.output.len();
+        self.is_streaming = false;
+
+        checkpoint.cursor.clone_into(&mut self.cursor);
+        if checkpoint.replaces_preamble {
+            self.preamble = Vec::new();
+        }
+        self.preamble.extend(std::mem::take(&mut attachment.preamble_change));
+        self.awaits_pushes = checkpoint.awaits_pushes;
+        self.floor = checkpoint.floor;
+        self.may_have_run &= !checkpoint.is_settled;
+        match checkpoint.demand {
+            Demand::Nothing => {}
+            Demand::Confirmation => FrameKind::Confirmation.put(&[], out),
+            Demand::Batch => attachment.batch_bytes = PAYLOAD_BYTES_MAX,
+            Demand::SmallBatch => attachment.batch_bytes = SMALL_PAYLOAD_BYTES,
+        }
+        let awaits_application = attachment.batch_bytes > 0 && attachment.sent == self.input.len();
+        if checkpoint.has_advanced || awaits_application {
+            self.tried_terms.clear();
+            self.is_paused = false;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

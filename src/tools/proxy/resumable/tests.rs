@@ -1,0 +1,66 @@
+use super::*;
+use crate::connection::attachment::frames::HEADER_BYTES;
+
+const READY: Checkpoint<'static> = Checkpoint {
+    consumed: 0,
+    floor: 5,
+    demand: Demand::Batch,
+    is_settled: true,
+    has_advanced: false,
+    awaits_pushes: false,
+    replaces_preamble: false,
+    cursor: b"",
+};
+
+fn reach(connection: &mut Resumable, checkpoint: Checkpoint<'_>) {
+    connection.reach(checkpoint, &mut Vec::new()).expect("the checkpoint fits");
+}
+
+fn attach(connection: &mut Resumable, term: u64) -> Greeting {
+    let mut out = Vec::new();
+    connection.detach().and_then(|()| connection.attach(1, term, "", &mut out)).expect("the connection can resume");
+    Greeting::read(&out[OPENING.len() + HEADER_BYTES..]).expect("the greeting is valid")
+}
+
+/// Returns a connection that has sent a request to the leader of term 1, when the index 9 was committed.
+fn with_request() -> Resumable {
+    let mut connection = Resumable::new(7);
+    assert_eq!(attach(&mut connection, 1).floor, None);
+    reach(&mut connection, READY);
+    connection.input.tail().extend_from_slice(b"request");
+    assert_eq!(connection.pass_input(9, &mut Vec::new()), Ok(()));
+    connection
+}
+
+#[test]
+fn the_floor_stays_until_a_leader_has_settled_all_requests() {
+    let mut connection = with_request();
+    assert_eq!(attach(&mut connection, 2).floor, Some(9));
+    reach(&mut connection, Checkpoint { floor: 9, is_settled: false, ..READY });
+    assert_eq!(connection.pass_input(20, &mut Vec::new()), Ok(()));
+    let greeting = attach(&mut connection, 3);
+    assert_eq!((greeting.floor, greeting.last_term), (Some(9), 2));
+    reach(&mut connection, READY);
+    assert_eq!(attach(&mut connection, 3).floor, None);
+}
+
+#[test]
+fn a_request_goes_to_at_most_three_leaders() {
+    let mut connection = with_request();
+    for (term, expected) in [(1, Ok(())), (2, Ok(())), (2, Ok(())), (3, Ok(())), (4, Err(Close::Crashes))] {
+        attach(&mut connection, term);
+        reach(&mut connection, READY);
+        assert_eq!(connection.pass_input(9, &mut Vec::new()), expected);
+    }
+}
+
+#[test]
+fn the_input_of_an_application_that_has_left_is_not_resent() {
+    let mut connection = with_request();
+    attach(&mut connection, 2);
+    reach(&mut connection, READY);
+    connection.has_hung_up = true;
+    let mut out = Vec::new();
+    assert_eq!(connection.pass_input(9, &mut out), Err(Close::Application));
+    assert!(out.is_empty());
+}

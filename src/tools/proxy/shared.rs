@@ -1,0 +1,171 @@
+//! What the threads of a proxy share.
+
+use super::link::Link;
+use super::resumable::Close;
+use super::view::{ClusterView, NodeAddress, Route, Target};
+use crate::net::accept::Connections;
+use crate::runtime::bell::Bell;
+use crate::runtime::metrics::{Counter, Histogram};
+use crate::runtime::notices::Throttle;
+use parking_lot::{Condvar, Mutex};
+use rustls::ClientConfig;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+/// So many connections dial at a time.
+const HANDSHAKES_MAX: usize = 8;
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Settings {
+    /// For CLIENT LIST.
+    pub(super) name: String,
+    pub(super) endpoints: Vec<String>,
+    pub(super) memory_max: usize,
+    /// How long connections wait for a leader.
+    pub(super) patience: Duration,
+}
+
+/// An application's connection, as other threads see it.
+pub(super) struct Application {
+    pub(super) socket: TcpStream,
+    memory: AtomicUsize,
+    pub(super) is_evicted: AtomicBool,
+}
+
+impl Application {
+    pub(super) fn new(socket: TcpStream) -> Application {
+        Application { socket, memory: 0.into(), is_evicted: false.into() }
+    }
+}
+
+pub(super) struct Proxy {
+    pub(super) settings: Settings,
+    pub(super) tls: Mutex<Option<Arc<ClientConfig>>>,
+    view: Mutex<ClusterView>,
+    /// Rings when the route changes.
+    pub(super) bell: Bell,
+    must_ring: AtomicBool,
+    handshakes: Mutex<usize>,
+    handshake_ended: Condvar,
+    pub(super) connections: Arc<Connections<Application>>,
+    pub(super) memory: AtomicUsize,
+    pub(super) pauses: Histogram,
+    /// By reason.
+    pub(super) closes: BTreeMap<&'static str, (Counter, Throttle)>,
+}
+
+impl Proxy {
+    pub(super) fn new(settings: Settings) -> Proxy {
+        Proxy {
+            settings,
+            tls: Mutex::default(),
+            view: Mutex::new(ClusterView::new(Instant::now())),
+            bell: Bell::default(),
+            must_ring: false.into(),
+            handshakes: Mutex::default(),
+            handshake_ended: Condvar::new(),
+            connections: Connections::new(),
+            memory: 0.into(),
+            pauses: Histogram::default(),
+            closes: Close::LABELS.map(|label| (label, (Counter::default(), Throttle::new(LOG_INTERVAL)))).into(),
+        }
+    }
+
+    pub(super) fn look<T>(&self, look: impl FnOnce(&ClusterView) -> T) -> T {
+        look(&self.view.lock())
+    }
+
+    pub(super) fn route(&self) -> Route {
+        self.look(|view| view.route.clone())
+    }
+
+    /// Changes the view, and tells the connections of a new route.
+    pub(super) fn update(&self, change: impl FnOnce(&mut ClusterView)) {
+        let view = &mut *self.view.lock();
+        let before = view.route.clone();
+        change(view);
+        if view.route.target != before.target {
+            log_route(&view.route);
+        }
+        if view.route != before || self.must_ring.load(SeqCst) {
+            // Without a free descriptor, the next tick tries again.
+            let rung = self.bell.ring();
+            self.must_ring.store(rung.is_err(), SeqCst);
+        }
+    }
+
+    /// Dials for a connection, in its turn.
+    pub(super) fn dial(
+        &self,
+        address: &NodeAddress,
+        timeout: Duration,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> io::Result<Link> {
+        let mut handshakes = self.handshakes.lock();
+        self.handshake_ended.wait_while(&mut handshakes, |count| *count >= HANDSHAKES_MAX);
+        *handshakes += 1;
+        drop(handshakes);
+        let tls = self.tls.lock().clone();
+        let link = if is_wanted() {
+            Link::dial(address, tls, timeout, is_wanted)
+        } else {
+            Err(io::ErrorKind::TimedOut.into())
+        };
+        *self.handshakes.lock() -= 1;
+        self.handshake_ended.notify_one();
+        link
+    }
+
+    /// Sets a connection's memory. Above the limit, it has the largest connection closed.
+    pub(super) fn charge(&self, application: &Application, bytes: usize) {
+        let before = application.memory.swap(bytes, SeqCst);
+        if bytes <= before {
+            self.memory.fetch_sub(before - bytes, SeqCst);
+            return;
+        }
+        self.memory.fetch_add(bytes - before, SeqCst);
+        if self.memory.load(SeqCst) <= self.settings.memory_max {
+            return;
+        }
+        let all = self.connections.all();
+        let staying = all.iter().filter(|other| !other.is_evicted.load(SeqCst));
+        let sizes: Vec<_> = staying.map(|other| (other.memory.load(SeqCst), other)).collect();
+        if sizes.iter().map(|(size, _)| size).sum::<usize>() > self.settings.memory_max
+            && let Some((_, largest)) = sizes.iter().max_by_key(|(size, _)| size)
+        {
+            largest.is_evicted.store(true, SeqCst);
+            // This wakes its thread. Ignore errors: the application may have disconnected.
+            let _ = largest.socket.shutdown(Shutdown::Both);
+        }
+    }
+
+    pub(super) fn note_close(&self, close: &Close) {
+        let (label, text) = close.label_and_text();
+        let (counter, throttle) = &self.closes[label];
+        counter.increment();
+        if *close != Close::Application
+            && let Some(left_out) = throttle.allow()
+        {
+            log::warn!(target: "proxy_closed", "closed a connection: {text}{left_out}");
+        }
+    }
+}
+
+fn log_route(Route { target, term, .. }: &Route) {
+    match target {
+        Target::Leader(address) => {
+            log::info!(target: "proxy_route", "the leader of term {term} is at {}", address.name)
+        }
+        Target::Unknown => log::info!(target: "proxy_route", "the leader is gone; connections wait for the next one"),
+        Target::Outage => {
+            log::error!(target: "proxy_route", "no leader is reachable; connections are refused until there is one")
+        }
+        Target::Plain(address) => log::warn!(target: "proxy_route",
+"the leader cannot resume connections, so they are relayed to {} and end with that node; upgrade all \
+             nodes, and run `apexkv-client upgrade`", address.name),
+    }
+}

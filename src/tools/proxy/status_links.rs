@@ -1,0 +1,138 @@
+//! The threads that follow the nodes' reports. All members report, so a frozen leader is left as soon as its successor
+//! serves.
+
+use super::link::{Backoff, Link, sleep};
+use super::shared::Proxy;
+use super::view::{ClusterView, NodeAddress, SILENCE_MAX};
+use crate::connection::attachment::frames::{FrameKind, HEADER_BYTES, OPENING, Report, read_frame};
+use crate::net::sockets::describe;
+use crate::raft::NodeId;
+use crate::runtime::notices::Notices;
+use crate::storage::files::fields::Malformed;
+use apexkv_client::tls::session::invalid;
+use rand::seq::SliceRandom;
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::time::{Duration, Instant};
+
+/// How often an endpoint is asked while no leader is known.
+const ENDPOINT_INTERVAL: Duration = Duration::from_millis(250);
+/// A member is sought at the endpoints so many times, before its own address gets the next try.
+const ENDPOINT_DIALS: usize = 8;
+/// While the leader is known, that happens only this often. All proxies seek a dead member, at the others' expense.
+const SEEK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Asks an endpoint for the members whenever no leader is known. Never returns.
+pub(super) fn follow_endpoint(proxy: &Proxy, endpoint: &str) {
+    let notices = Notices::default();
+    loop {
+        if proxy.look(ClusterView::is_searching)
+            && let Err(error) = follow(proxy, endpoint, None)
+            && notices.changed(endpoint, &describe(&error))
+        {
+            log::warn!(target: "proxy_endpoint", "{endpoint}: {}", describe(&error));
+        }
+        std::thread::sleep(ENDPOINT_INTERVAL);
+    }
+}
+
+/// Keeps a status link to a node for as long as that node is a member.
+pub(super) fn follow_member(proxy: &Proxy, member: NodeId) {
+    let mut backoff = Backoff::default();
+    let mut endpoints = proxy.settings.endpoints.iter().cycle();
+    let mut seek_at = Instant::now();
+    while let Some(own_address) = proxy.look(|view| view.members.get(&member).cloned()) {
+        let mut follow_at = |name: &str| {
+            let began = Instant::now();
+            let has_answered = follow(proxy, name, Some(member)).unwrap_or(false);
+            if has_answered && began.elapsed() > SILENCE_MAX {
+                backoff = Backoff::default();
+            }
+            std::thread::sleep(backoff.next_pause());
+            has_answered
+        };
+        let has_answered = follow_at(&own_address);
+        let is_due = Instant::now() >= seek_at || proxy.look(ClusterView::is_searching);
+        if has_answered || !is_due || proxy.settings.endpoints.contains(&own_address) {
+            continue;
+        }
+        seek_at = Instant::now() + SEEK_INTERVAL;
+        for endpoint in endpoints.by_ref().take(ENDPOINT_DIALS) {
+            let has_answered = follow_at(endpoint);
+            if has_answered {
+                break;
+            }
+        }
+    }
+}
+
+/// Takes one report from the node at `name`. If that is the `wanted` member, takes all its reports, and returns true.
+fn follow(proxy: &Proxy, name: &str, wanted: Option<NodeId>) -> io::Result<bool> {
+    let by_endpoint = proxy.settings.endpoints.iter().any(|endpoint| endpoint == name);
+    let (mut link, address) = dial(proxy, name)?;
+    link.unsent.tail().extend_from_slice(OPENING);
+    FrameKind::StatusRequest.put(&[], link.unsent.tail());
+    let Some(first) = next_report(&mut link)? else {
+        if by_endpoint {
+            proxy.update(|view| view.learn_of_old_node(&address, Instant::now()));
+        }
+        return Ok(false);
+    };
+    let learn = |report: &Report| proxy.update(|view| view.learn(report, &address, by_endpoint, Instant::now()));
+    let is_in_cluster = || proxy.look(|view| view.route.cluster == Some(first.cluster));
+    learn(&first);
+    if !is_in_cluster() {
+        return Err(invalid("this node belongs to another cluster; one proxy serves one cluster"));
+    }
+    if wanted != Some(first.node) {
+        return Ok(false);
+    }
+    while let Ok(Some(report)) = next_report(&mut link) {
+        learn(&report);
+        if !is_in_cluster() || !proxy.look(|view| view.members.contains_key(&first.node)) {
+            return Ok(true);
+        }
+    }
+    proxy.update(|view| view.lose(first.node));
+    Ok(true)
+}
+
+/// Resolves a name, and dials its addresses in random order.
+fn dial(proxy: &Proxy, name: &str) -> io::Result<(Link, NodeAddress)> {
+    let mut all: Vec<SocketAddr> = name.to_socket_addrs()?.collect();
+    all.shuffle(&mut rand::rng());
+    let mut failure = io::Error::other("the name resolves to no address");
+    for resolved in all {
+        let address = NodeAddress { name: name.to_owned(), resolved };
+        let tls = proxy.tls.lock().clone();
+        match Link::dial(&address, tls, SILENCE_MAX, &|| true) {
+            Ok(link) => return Ok((link, address)),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+/// Returns `None` if the node's release does not know the opening.
+fn next_report(link: &mut Link) -> io::Result<Option<Report>> {
+    let deadline = Instant::now() + SILENCE_MAX;
+    let foreign = |Malformed(found)| invalid(format!("this is no client port of ApexKV: it has sent {found}"));
+    let mut received = Ok(());
+    loop {
+        if let [b'-', refusal @ ..] = link.received.bytes() {
+            let refusal = String::from_utf8_lossy(refusal);
+            let line = refusal.lines().next().unwrap_or_default();
+            return if line.starts_with("ERR unknown subcommand") { Ok(None) } else { Err(invalid(line)) };
+        }
+        if let Some((_, payload)) = read_frame(link.received.bytes()).map_err(foreign)? {
+            let report = Report::read(payload).map_err(foreign)?;
+            link.received.consume(HEADER_BYTES + payload.len());
+            return Ok(Some(report));
+        }
+        received?;
+        link.send()?;
+        let left = deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
+        sleep([link.poll_entry(true)], Some(left));
+        received = link.receive();
+    }
+}

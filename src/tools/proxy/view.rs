@@ -1,0 +1,169 @@
+//! What a proxy knows of its cluster, from the reports of the nodes. It uses no threads, sockets or clocks.
+
+use crate::connection::attachment::CHECKPOINT_INTERVAL;
+use crate::connection::attachment::frames::{Report, Service};
+use crate::raft::NodeId;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// A node that has sent no report for this long counts as unreachable.
+pub(super) const SILENCE_MAX: Duration = CHECKPOINT_INTERVAL.saturating_mul(3);
+
+/// An address at which a node has answered. Behind a load balancer, the next connection may reach another node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NodeAddress {
+    /// `host:port`. The node's certificate must name the host.
+    pub(super) name: String,
+    pub(super) resolved: SocketAddr,
+}
+
+/// Where connections go.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Target {
+    /// Connections wait.
+    #[default]
+    Unknown,
+    /// There has been no leader for too long, and connections are refused.
+    Outage,
+    Leader(NodeAddress),
+    /// The cluster cannot resume connections, so they are relayed to this node.
+    Plain(NodeAddress),
+}
+
+/// What the threads of the connections act on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Route {
+    pub(super) target: Target,
+    pub(super) cluster: Option<u128>,
+    /// The latest term in which a leader has served.
+    pub(super) term: u64,
+    /// Counts the outages. No connection survives one, since the cluster may have been restored.
+    pub(super) outages: u64,
+}
+
+pub(super) struct ClusterView {
+    pub(super) route: Route,
+    /// The highest index in a leader's report or checkpoint. An outage replaces the counter, which old connections keep.
+    pub(super) committed: Arc<AtomicU64>,
+    pub(super) members: BTreeMap<NodeId, String>,
+    /// The node of the target, unless that node is too old to tell.
+    target_node: Option<NodeId>,
+    target_seen: Instant,
+    last_report: Option<Instant>,
+    /// The latest term of any node, whether it has a leader or not.
+    latest_term: u64,
+}
+
+impl ClusterView {
+    pub(super) fn new(now: Instant) -> ClusterView {
+        ClusterView {
+            route: Route::default(),
+            committed: Arc::default(),
+            members: BTreeMap::new(),
+            target_node: None,
+            target_seen: now,
+            last_report: None,
+            latest_term: 0,
+        }
+    }
+
+    pub(super) fn has_target(&self) -> bool {
+        matches!(self.route.target, Target::Leader(_) | Target::Plain(_))
+    }
+
+    /// Whether a node without a status link may be the leader.
+    pub(super) fn is_searching(&self) -> bool {
+        !matches!(self.route.target, Target::Leader(_)) || self.latest_term > self.route.term
+    }
+
+    /// Takes a report. Only a node that was reached `by_endpoint` may name the cluster: the address of a former member
+    /// may belong to anyone by now.
+    pub(super) fn learn(&mut self, report: &Report, address: &NodeAddress, by_endpoint: bool, now: Instant) {
+        if self.route.cluster != Some(report.cluster) {
+            let may_switch = self.route.cluster.is_none() || self.route.target == Target::Outage;
+            if !may_switch || !by_endpoint {
+                return;
+            }
+            self.route.cluster = Some(report.cluster);
+            self.members.clear();
+            self.latest_term = 0;
+        }
+        self.last_report = Some(now);
+        self.latest_term = self.latest_term.max(report.term);
+        if report.term < self.route.term {
+            return;
+        }
+        self.learn_members(report);
+        let is_new_term = report.term > self.route.term;
+        let is_direct = self.members.get(&report.node) == Some(&address.name);
+        self.route.target = match (report.service, &self.route.target) {
+            (Service::None, _) => return self.lose(report.node),
+            // A late report from before an upgrade, or a second way to the same service.
+            (Service::Plain, Target::Leader(_) | Target::Plain(_))
+                if !is_new_term && self.target_node != Some(report.node) =>
+            {
+                return;
+            }
+            (_, Target::Leader(known)) if !is_new_term && !is_direct => Target::Leader(known.clone()),
+            (Service::Plain, _) => Target::Plain(address.clone()),
+            (Service::Attachments, _) => Target::Leader(address.clone()),
+        };
+        if report.service == Service::Attachments {
+            self.committed.fetch_max(report.applied, Relaxed);
+        }
+        self.route.term = report.term;
+        self.target_node = Some(report.node);
+        self.target_seen = now;
+    }
+
+    fn learn_members(&mut self, report: &Report) {
+        if report.service == Service::Attachments {
+            self.members.retain(|known, _| report.members.iter().any(|(node, _)| node == known));
+        } else if matches!(self.route.target, Target::Leader(_)) {
+            return;
+        }
+        for (node, address) in &report.members {
+            let known = self.members.entry(*node).or_default();
+            if !address.is_empty() {
+                known.clone_from(address);
+            }
+        }
+    }
+
+    /// Notes an endpoint whose release has no status links. A newer node knows better who leads.
+    pub(super) fn learn_of_old_node(&mut self, address: &NodeAddress, now: Instant) {
+        let has_reports = self.last_report.is_some_and(|time| now < time + SILENCE_MAX);
+        let has_other_target =
+            self.has_target() && !matches!(&self.route.target, Target::Plain(known) if known.name == address.name);
+        if !has_reports && !has_other_target {
+            self.route.target = Target::Plain(address.clone());
+            self.target_node = None;
+            self.target_seen = now;
+        }
+    }
+
+    /// Notes that a node no longer serves, or that its status link has ended.
+    pub(super) fn lose(&mut self, node: NodeId) {
+        if self.has_target() && self.target_node == Some(node) {
+            self.route.target = Target::Unknown;
+        }
+    }
+
+    pub(super) fn tick(&mut self, now: Instant, patience: Duration) {
+        if self.has_target() && now >= self.target_seen + SILENCE_MAX {
+            self.route.target = Target::Unknown;
+            // The proxy itself may have been paused, and must first listen again.
+            self.target_seen = now - SILENCE_MAX;
+        } else if self.route.target == Target::Unknown && now >= self.target_seen + patience {
+            self.route = Route { target: Target::Outage, term: 0, outages: self.route.outages + 1, ..self.route };
+            self.committed = Arc::default();
+            self.latest_term = 0;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,96 @@
+//! A proxy's process, and a cluster behind it.
+
+use super::tap::Tap;
+use crate::harness::redis::Redis;
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS};
+use apexkv_kit::wait_until;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::PathBuf;
+use std::process::{Child, Command};
+
+pub(super) struct ProxyProcess {
+    pub(super) address: String,
+    pub(super) child: Child,
+    admin: String,
+    log: PathBuf,
+}
+
+impl ProxyProcess {
+    /// `adjust` adds flags or variables. Waits until the proxy is ready.
+    pub(super) fn start(
+        cluster: &Cluster,
+        endpoint: &str,
+        adjust: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> ProxyProcess {
+        let [address, admin] = [0, 1000].map(|offset| format!("127.0.0.1:{}", cluster.spare_port(0) + offset));
+        let log = cluster.scratch().join("proxy.stderr");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
+        command.env_clear().envs(std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number)));
+        command.args(["proxy", "--endpoints", endpoint, "--listen", &address, "--listen-admin", &admin]);
+        command.stderr(File::create(&log).expect("the scratch directory is writable"));
+        let proxy = ProxyProcess {
+            address,
+            child: adjust(&mut command).spawn().expect("the binary can be started"),
+            admin,
+            log,
+        };
+        wait_until("the proxy is ready", || proxy.passes("/readyz"));
+        proxy
+    }
+
+    pub(super) fn redis(&self) -> Redis {
+        Redis::connect(&self.address).expect("the proxy listens")
+    }
+
+    fn http_get(&self, path: &str) -> std::io::Result<String> {
+        let mut stream = TcpStream::connect(&self.admin)?;
+        stream.write_all(format!("GET {path} HTTP/1.1\r\n\r\n").as_bytes())?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
+    }
+
+    pub(super) fn passes(&self, check: &str) -> bool {
+        self.http_get(check).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
+    }
+
+    pub(super) fn metric(&self, name: &str) -> u64 {
+        let text = self.http_get("/metrics").expect("the admin port answers");
+        let value = text.lines().find_map(|line| line.strip_prefix(&format!("apexkv_proxy_{name} "))?.parse().ok());
+        value.unwrap_or_else(|| panic!("there is no metric {name}: {text}"))
+    }
+
+    #[track_caller]
+    pub(super) fn wait_closes(&self, reason: &str, count: u64) {
+        let name = format!("closes_total{{reason=\"{reason}\"}}");
+        wait_until(&format!("{name} is {count}"), || self.metric(&name) == count);
+    }
+
+    pub(super) fn log(&self) -> String {
+        std::fs::read_to_string(&self.log).unwrap_or_default()
+    }
+}
+
+impl Drop for ProxyProcess {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!("---- the proxy said:\n{}", self.log());
+        }
+    }
+}
+
+/// Starts a cluster whose nodes are behind a tap, and a proxy that is told of one node.
+pub(super) fn start(cluster: Cluster) -> (Cluster, Tap, ProxyProcess) {
+    let mut cluster = cluster.with_flags(&LONG_REDIS_TIMEOUTS);
+    let tap = Tap::default();
+    for node in &mut cluster.nodes {
+        node.advertise_client(tap.relay_to(vec![node.client_address.clone()]));
+    }
+    cluster.start_all();
+    let proxy = ProxyProcess::start(&cluster, cluster.nodes[0].advertised(), |command| command);
+    (cluster, tap, proxy)
+}
