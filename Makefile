@@ -391,7 +391,7 @@ recipes-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/deploy/recipes.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:
-	promtool check rules src/deploy/alerts.yaml
+	promtool check rules src/deploy/alerts.yaml src/deploy/proxy-alerts.yaml
 	promtool test rules tests/external/deploy/alerts.yaml
 
 .PHONY: troubleshooting-test

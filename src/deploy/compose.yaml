@@ -88,6 +88,19 @@ services:
       - n3:/var/lib/apexkv
       - {type: volume, source: certs, target: /tls, volume: {subpath: certs/n3-8001, nocopy: true}}
 
+  # Connections to proxy:6379 outlive any node; see docs/proxy.md. After copying ca.pem, run `docker compose up -d proxy`.
+  proxy:
+    image: *image
+    profiles: [proxy]
+    # This port has no TLS, so do not publish it.
+    command: [proxy, --endpoints, "apexkv:9001", --tls-dir, /tls, --listen, "proxy:6379", --insecure, --listen-admin, "proxy:10379"]
+    restart: unless-stopped
+    stop_grace_period: 30s
+    # The image's check is for nodes.
+    healthcheck: {disable: true}
+    volumes:
+      - {type: bind, source: ./ca.pem, target: /tls/ca.pem, read_only: true}
+
 volumes:
   certs:
   n1:

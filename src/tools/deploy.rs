@@ -6,7 +6,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use std::path::Path;
 
 /// Name, purpose and text of each file.
-const FILES: [(&str, &str, &str); 10] = [
+const FILES: [(&str, &str, &str); 11] = [
     (
         "compose",
         "Compose file for three nodes on one machine, with certificates",
@@ -48,6 +48,11 @@ const FILES: [(&str, &str, &str); 10] = [
         "systemd-backup-timer",
         "Unit for /etc/systemd/system/apexkv-backup.timer",
         include_str!("../deploy/apexkv-backup.timer"),
+    ),
+    (
+        "systemd-proxy",
+        "Unit for /etc/systemd/system/apexkv-proxy.service",
+        include_str!("../deploy/apexkv-proxy.service"),
     ),
 ];
 

@@ -119,21 +119,31 @@ impl LocalCluster {
         Ok(reader)
     }
 
-    fn start(&mut self, node: usize, out: Stdio, errors: Stdio) -> Result<(), Error> {
-        assert!(self.children[node].is_none(), "node {node} is already running");
+    /// Starts a proxy for the nodes, and returns its output. The proxy ends with this tool.
+    pub(crate) fn start_proxy(&self, address: &str) -> io::Result<PipeReader> {
+        let (reader, errors) = io::pipe()?;
+        let mut command = self.server_command();
+        command.args(["proxy", "--listen", address, "--endpoints", &self.endpoints().join(",")]);
+        command.stdout(Stdio::null()).stderr(errors).spawn().map(|_| reader)
+    }
+
+    fn server_command(&self) -> Command {
         // `/proc/self/exe` is the running binary, even if a build has since replaced the file.
         let mut command = Command::new("/proc/self/exe");
+        command.arg("leash").arg(std::process::id().to_string()).arg("--").arg(&self.server);
+        command.stdin(Stdio::null()).process_group(0);
         command
-            .arg("leash")
-            .arg(std::process::id().to_string())
-            .arg("--")
-            .arg(&self.server)
-            .args(self.members[node].arguments());
+    }
+
+    fn start(&mut self, node: usize, out: Stdio, errors: Stdio) -> Result<(), Error> {
+        assert!(self.children[node].is_none(), "node {node} is already running");
+        let mut command = self.server_command();
+        command.args(self.members[node].arguments());
         for name in PER_NODE_VARIABLES {
             command.env_remove(name);
         }
         command.envs(self.members[node].variables());
-        command.stdin(Stdio::null()).stdout(out).stderr(errors).process_group(0);
+        command.stdout(out).stderr(errors);
         let mut running = self.running.0.lock();
         let child = command.spawn().map_err(|error| Error::local(format!("start {}", self.server.display()), error))?;
         running.push(Pid::from_child(&child));

@@ -11,7 +11,8 @@ use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
 use crate::screen::{Colour, Screen};
 use crate::stop::Stop;
 use std::fmt::Display;
-use std::io::{BufRead, BufReader, PipeReader};
+use std::io::{self, BufRead, BufReader, PipeReader};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 /// How often the nodes are checked.
 const TICK: Duration = Duration::from_millis(100);
+const REDIS_PORT: u16 = 6379;
 const NODE_COLOURS: [Colour; 5] = [Colour::Cyan, Colour::Yellow, Colour::Magenta, Colour::Blue, Colour::Green];
 
 /// Runs the command and returns the exit code.
@@ -204,7 +206,26 @@ impl Launcher {
         if !etcd.is_empty() {
             self.say(format_args!("    etcdctl --endpoints {etcd} get greeting"));
         }
+        match self.start_proxy() {
+            Ok(address) => {
+                self.say(format_args!("For applications, a proxy that outlives any node: redis://{address}"))
+            }
+            Err(error) => self.say(format_args!("the proxy could not be started: {error}")),
+        }
         self.say(format_args!("In a browser: http://{}", self.cluster.members()[0].admin()));
+    }
+
+    /// Returns the proxy's address. A cluster on the default ports takes the port of Redis if that is free.
+    fn start_proxy(&self) -> io::Result<String> {
+        let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+        let preferred = if self.cluster.members()[0].port == 8001 { REDIS_PORT } else { 0 };
+        let address = bind(preferred).or_else(|_| bind(0))?.local_addr()?.to_string();
+        let output = self.cluster.start_proxy(&address)?;
+        let screen = Arc::clone(&self.screen);
+        thread::Builder::new()
+            .name("output-proxy".to_owned())
+            .spawn(move || copy_lines(output, "proxy   |", &screen, false))?;
+        Ok(address)
     }
 
     fn stop_all(&mut self, data_dir: &Path) {

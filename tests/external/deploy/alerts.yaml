@@ -1,6 +1,6 @@
 # Tests of the alert rules: promtool test rules tests/external/deploy/alerts.yaml
 # Each test has a healthy cluster `a` beside a cluster `b` with a fault, and lists all alerts that fire.
-rule_files: [../../../src/deploy/alerts.yaml]
+rule_files: [../../../src/deploy/alerts.yaml, ../../../src/deploy/proxy-alerts.yaml]
 tests:
   - name: a healthy cluster fires nothing, and other jobs do not count
     interval: 1m
@@ -369,3 +369,21 @@ tests:
       - { series: 'apexkv_cluster_quorum_margin{cluster="a",instance="n1"}', values: -1x60 }
     promql_expr_test:
       - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="ApexKVNoMajority",cluster="a"}', value: 1 }] }
+
+  - name: only proxies with a fault fire
+    interval: 1m
+    input_series:
+      - *x_up
+      - *x_margin
+      - { series: 'apexkv_proxy_has_leader{instance="good"}', values: 1x90 }
+      - { series: 'apexkv_proxy_closes_total{instance="good",reason="application"}', values: 0+9x90 }
+      - { series: 'apexkv_proxy_has_leader{instance="p1"}', values: 0x90 }
+      - { series: 'apexkv_proxy_closes_total{instance="p2",reason="memory"}', values: 0+1x90 }
+      - { series: 'apexkv_proxy_relays_plainly{instance="p3"}', values: 1x90 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="ApexKVProxyHasNoLeader",instance="p1"}', value: 1 }
+          - { labels: '{alertname="ApexKVProxyClosesConnections",instance="p2",reason="memory"}', value: 1 }
+          - { labels: '{alertname="ApexKVProxyCannotResume",instance="p3"}', value: 1 }

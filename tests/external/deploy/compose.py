@@ -120,7 +120,8 @@ class Container:
         mounts = system | {"/etc": Path("etc"), "/usr/local/bin": self.image.programs} | self.volumes()
         steps = [["mkdir", "-p", root + self.image.workdir]]
         for target, source in mounts.items():
-            steps += [["mkdir", "-p", root + target], ["mount", "--rbind", str(source), root + target]]
+            create = ["install", "-D", "/dev/null"] if source.is_file() else ["mkdir", "-p"]
+            steps += [[*create, root + target], ["mount", "--rbind", str(source), root + target]]
         variables = {"PATH": "/usr/local/bin:/usr/bin"} | self.image.environment | self.service.get("environment", {})
         env = ["/usr/bin/env", "-i", "-C", self.image.workdir, *(f"{name}={value}" for name, value in variables.items())]
         steps.append(["exec", "chroot", f"--userspec={self.image.user}", root, *env, *command])
@@ -181,7 +182,9 @@ def up(project: dict[str, Container]) -> None:
 
 def check_compose(image: Image, docker_compose: str) -> None:
     text = run(image.programs / "apexkv", "deploy", "compose")
-    services = json.loads(run(docker_compose, "-p", "test", "-f", "-", "config", "--format", "json", stdin=text))["services"]
+    config = run(docker_compose, "-p", "test", "-f", "-", "--profile", "proxy", "config", "--format", "json", stdin=text)
+    services = json.loads(config)["services"]
+    proxy = Container(image, "proxy", services.pop("proxy"), "192.0.2.9")
     project = {name: Container(image, name, services[name], f"192.0.2.{number}") for number, name in enumerate(services, 10)}
     nodes = [project[name] for name in NODES]
 
@@ -209,6 +212,20 @@ def check_compose(image: Image, docker_compose: str) -> None:
     assert not [key for node in nodes for folder in node.volumes().values() for key in folder.rglob("ca.key")]
     nodes[0].client("transfer", "n3:8001")
     check_data("up, and a write")
+
+    shutil.copy("etc/ca.pem", ".")
+    proxy.start()
+    proxy.wait_logged("the leader of term")
+    with socket.create_connection(("192.0.2.9", 6379), TIMEOUT) as client, client.makefile() as replies:
+        client.sendall(f"AUTH shop {secret}\r\n".encode())
+        assert replies.readline() == "+OK\n"
+        nodes[2].stop()
+        client.sendall(b"STRLEN shop/color\r\n")
+        assert replies.readline() == ":4\n"
+    proxy.stop()
+    nodes[2].start()
+    nodes[2].wait_healthy()
+    check_data("a connection through the proxy outlives the leader")
 
     up_and_wait()
     for node in nodes:

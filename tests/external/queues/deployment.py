@@ -95,6 +95,14 @@ class Deployment(ApexKV):
         self.scratch.start([haproxy, "-db", "-n", 400, "-f", config])
         self.scratch.wait_for("HAProxy", lambda: socket.create_connection((HOST, port))).close()
 
+    def start_proxy(self) -> dict[str, str]:
+        """Returns the environment for applications that connect through it."""
+        port = self.scratch.port()
+        endpoints = ",".join(f"{HOST}:{node_port}" for node_port in self.ports)
+        self.scratch.start([self.server, "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}"])
+        self.scratch.wait_for("the proxy", lambda: socket.create_connection((HOST, port))).close()
+        return self.client_environment(port)
+
     def leader(self) -> int:
         reply = json.loads(output([*self.client, "set", "probe", ""]))
         return self.ports.index(int(reply["endpoint"].split(":")[1]))

@@ -130,6 +130,13 @@ def behind_haproxy(scratch: Scratch, names: Sequence[str], options: Namespace, a
     return is_unharmed or kills
 
 
+def behind_proxy(scratch: Scratch, names: Sequence[str], options: Namespace, kills: bool = False) -> bool:
+    cluster = Deployment(scratch, options.server, Access.OPEN)
+    workload = Workload(scratch, names, options.rate, cluster.start_proxy())
+    is_unharmed = restart_all("ApexKV behind its proxy", cluster, workload, options, kills)
+    return is_unharmed and not any(harms_of(app, is_stuck=False) for app in workload.applications)
+
+
 def on_redis(scratch: Scratch, names: Sequence[str], options: Namespace, kills: bool = False) -> bool:
     redis = RedisWithSentinel(scratch)
     workload = Workload(scratch, names, options.rate, through_sentinels(redis.sentinel_ports))

@@ -21,6 +21,8 @@ The first seven parts are the default, and `make restart-test` runs the part res
                   of libraries that docs/deploying.md lists
   restarts-tls    like restarts, with TLS and a login
   kills           like restarts, with SIGKILL. Only counts
+  proxy-restarts  like restarts, behind `apexkv proxy`. Demands that no library suffers any harm
+  proxy-kills     like proxy-restarts, with SIGKILL
   redis-restarts  like restarts, on Redis with Sentinel. Only counts
   redis-kills     like kills, on Redis with Sentinel. Only counts
 """
@@ -42,7 +44,7 @@ from full import DELETIONS, QUEUES, when_full
 from outage import through_outages
 from parts import at_learner, at_voter, compare_speed, with_redelivery
 from processes import Failure, Scratch, output
-from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, on_redis
+from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, behind_proxy, on_redis
 from rounds import count, folder, positive
 from servers import FAULTS
 from soak import soak
@@ -73,6 +75,8 @@ PARTS = {
     "restarts": Part(behind_haproxy, [*REDIS_CLIENTS, "grpc"]),
     "restarts-tls": Part(partial(behind_haproxy, access=Access.TLS_AND_LOGIN), [*REDIS_CLIENTS, "grpc"]),
     "kills": Part(partial(behind_haproxy, kills=True), [*REDIS_CLIENTS, "grpc"]),
+    "proxy-restarts": Part(behind_proxy, REDIS_CLIENTS),
+    "proxy-kills": Part(partial(behind_proxy, kills=True), REDIS_CLIENTS),
     "redis-restarts": Part(on_redis, REDIS_CLIENTS),
     "redis-kills": Part(partial(on_redis, kills=True), REDIS_CLIENTS),
 }
