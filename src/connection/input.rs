@@ -8,6 +8,7 @@ use crate::connection::tls::Decryptor;
 use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
 use crate::runtime::memory::{self, Claim};
 use crate::service::budgets::input_budget::{FREE_BYTES, FrameId, InputBudget};
+use crate::service::replies::reply_queue::ReplySink;
 use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
 use std::sync::Arc;
@@ -233,6 +234,11 @@ impl ReceiveBuffer {
     /// Whether the first frame had to queue for the budget or for a grant.
     pub(crate) fn has_queued_for_memory(&self) -> bool {
         self.queued_frame.is_some()
+    }
+
+    /// Whether the client may pause within its frame. Later frames wait for a frame that has queued.
+    pub(super) fn may_pause(&self) -> bool {
+        self.transport.may_pause() && !self.has_queued_for_memory() && !memory::is_short()
     }
 
     /// Whether the buffer holds more memory than an idle connection should.

@@ -9,7 +9,6 @@ use crate::connection::input::ReceiveBuffer;
 use crate::runtime::grants::step;
 use crate::service::budgets::input_budget::FREE_BYTES;
 use crate::service::replies::flusher::timespec;
-use crate::service::replies::reply_queue::ReplySink;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use std::sync::atomic::Ordering::SeqCst;
@@ -39,7 +38,7 @@ impl<'a> ProxyInput<'a> {
     /// Returns until when the `buffered` input may wait for the proxy. Fails once that time has passed.
     pub(crate) fn deadline(&mut self, client: &ConnectedClient, buffered: &ReceiveBuffer) -> Result<Instant, Exit> {
         let limits = &client.node().shared.limits;
-        let may_pause = self.wire.transport().may_pause() && !buffered.has_queued_for_memory();
+        let may_pause = buffered.may_pause();
         let now = Instant::now();
         let began = self.clock.get_or_insert(FrameClock::start(now)).advance(now, may_pause, None, limits);
         let deadline = began + limits.frame_timeout(buffered.bytes().len());

@@ -15,14 +15,14 @@ use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::net::tls::{Alpn, TLS_ONLY};
 use crate::runtime::grants::step::{self, Step};
-use crate::runtime::memory::{self, Claim};
+use crate::runtime::memory::Claim;
 use crate::service::budgets::input_budget::FREE_BYTES;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::fault::Fault;
 use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, REQUEST_STEP_BYTES, timeout_ms};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
-use crate::service::replies::reply_queue::{Closed, ReplySink};
+use crate::service::replies::reply_queue::Closed;
 use crate::service::replies::slots::{ReplySlot, Wait};
 use crate::service::session::ClientSession;
 use rustix::io::Errno;
@@ -440,9 +440,7 @@ impl ReceiveLoop<'_> {
         }
         let limits = &node.shared.limits;
         let allowed = if is_oversized { limits.oversized_time } else { limits.frame_timeout(self.input.bytes().len()) };
-        // Later frames wait for a frame that has queued.
-        let may_pause =
-            self.connection.transport.may_pause() && !self.input.has_queued_for_memory() && !memory::is_short();
+        let may_pause = self.input.may_pause();
         let now = Instant::now();
         let clock = self.frame_clock.get_or_insert(FrameClock::start(now));
         let began = clock.advance(now, may_pause, self.silent_since, limits);

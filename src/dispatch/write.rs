@@ -258,6 +258,10 @@ pub(crate) fn reply_by_result(
     call: &Call<'_>,
     result: WriteResult,
 ) -> Option<Reply<'static>> {
+    // The command runs with all permissions, and a proxied client can name any.
+    if !call.command.has(BLIND) {
+        return None;
+    }
     let mut blind = BlindView::new(&shared.time);
     blind.level = level;
     // Ignore the result: the proposal tells whether the command has reached its write.

@@ -1,5 +1,7 @@
 //! Finds the replies and messages that proxied connections have missed, in the leader's own log. After a failover many
-//! connections ask at once, so one of their threads reads the log for all that wait.
+//! connections ask at once, so one of their threads reads the log for all that wait, a part at a time. It
+//! alternates between the query that is furthest behind, which the others join on its way, and the one that is furthest
+//! ahead, which must not wait for a long search.
 
 use crate::dispatch::node::NodeContext;
 use crate::error::Error;
@@ -36,10 +38,6 @@ impl Query {
     fn start(&self) -> u64 {
         self.floor.into_iter().chain(self.delivered).min().unwrap_or(self.through)
     }
-
-    fn is_complete_at(&self, last: EntryId) -> bool {
-        last.index.max(self.start()) >= self.through || (self.delivered.is_none() && last.term > self.last_term)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,10 +56,21 @@ pub(crate) struct FoundReplies {
 
 struct OpenQuery {
     query: Query,
+    /// The index through which the log has been searched.
+    position: u64,
     result: Result<FoundReplies, SearchError>,
 }
 
 impl OpenQuery {
+    /// Notes that the entries after `after` have been read, up to `last`. Returns whether the query has its result.
+    fn advance(&mut self, after: u64, last: EntryId) -> bool {
+        if (after..last.index).contains(&self.position) {
+            let is_past_replies = self.query.delivered.is_none() && last.term > self.query.last_term;
+            self.position = if is_past_replies { self.query.through } else { last.index };
+        }
+        self.result.is_err() || self.position >= self.query.through
+    }
+
     fn note(&mut self, number: u64, bytes: usize, fate: impl FnOnce() -> Fate) {
         let command = number & COMMANDS_MAX;
         let Ok(found) = &mut self.result else { return };
@@ -77,7 +86,7 @@ impl OpenQuery {
     }
 
     fn learn(&mut self, index: u64, took_effect: bool, number: u64, origin: &[u8]) {
-        if self.query.floor.is_none_or(|floor| index <= floor) {
+        if self.query.floor.is_none_or(|floor| index <= floor.max(self.position)) {
             return;
         }
         match OriginValue::parse(number, origin).expect("a record is checked before it is staged") {
@@ -114,6 +123,7 @@ struct SearchState {
     waiting: Queries,
     finished: Queries,
     is_running: bool,
+    serves_oldest: bool,
 }
 
 impl LogSearch {
@@ -124,7 +134,7 @@ impl LogSearch {
         }
         let source = query.source;
         let mut state = self.state.lock();
-        state.waiting.insert(source, OpenQuery { query, result });
+        state.waiting.insert(source, OpenQuery { position: query.start(), query, result });
         loop {
             if let Some(own) = state.finished.remove(&source) {
                 return own.result;
@@ -134,54 +144,61 @@ impl LogSearch {
                 continue;
             }
             state.is_running = true;
-            let queries = std::mem::take(&mut state.waiting);
+            state.serves_oldest = !state.serves_oldest;
+            let mut queries = std::mem::take(&mut state.waiting);
+            let positions = queries.values().map(|open| open.position);
+            let after = if state.serves_oldest { positions.min() } else { positions.max() };
             drop(state);
-            let finished = search(node, queries);
+            let finished = search_part(node, after.expect("the own query is open"), &mut queries);
             state = self.state.lock();
+            state.waiting.append(&mut queries);
+            let has_results = !finished.is_empty();
             state.finished.extend(finished);
             state.is_running = false;
-            self.changed.notify_all();
+            // Otherwise this thread reads the next part too.
+            if has_results {
+                self.changed.notify_all();
+            }
         }
     }
 }
 
-fn search(node: &NodeContext, mut queries: Queries) -> Queries {
-    let missed_indexes = |Query { connection, delivered, through, .. }: &Query| {
-        delivered.map(|delivered| (*connection, delivered + 1..=*through))
+/// Reads the next entries after the index `after`, for the queries that have come so far. Takes the finished queries.
+fn search_part(node: &NodeContext, after: u64, queries: &mut Queries) -> Queries {
+    let missed_indexes = |OpenQuery { query, position, .. }: &OpenQuery| {
+        query.delivered.map(|delivered| (query.connection, delivered.max(*position) + 1..=query.through))
     };
-    let mut missed: BTreeMap<_, _> = queries.values().filter_map(|open| missed_indexes(&open.query)).collect();
-    let mut finished = Queries::new();
+    let missed: BTreeMap<_, _> =
+        queries.values().filter(|open| open.position >= after).filter_map(missed_indexes).collect();
     let mut last = EntryId::default();
-    while let Some(start) = queries.values().map(|open| open.query.start()).min() {
-        let after = start.max(last.index);
-        let read = read_entries(node, after, |entry, took_effect| {
-            last = entry.id;
-            let payload = if entry.kind == Kind::Command { entry.payload } else { &[] };
-            for op in record::ops(payload).flatten() {
-                match op {
-                    Op::Origin { key, value } => {
-                        let id = RequestId::from_key(key);
-                        if let Some(open) = queries.get_mut(&id.source).filter(|_| id.is_proxied()) {
-                            open.learn(last.index, took_effect, id.number, value);
-                        }
+    let read = read_entries(node, after, |entry, took_effect| {
+        last = entry.id;
+        let payload = if entry.kind == Kind::Command { entry.payload } else { &[] };
+        for op in record::ops(payload).flatten() {
+            match op {
+                Op::Origin { key, value } => {
+                    let id = RequestId::from_key(key);
+                    if let Some(open) = queries.get_mut(&id.source)
+                        && id.is_proxied()
+                        && open.position >= after
+                    {
+                        open.learn(last.index, took_effect, id.number, value);
                     }
-                    Op::Message { channel, payload } if took_effect && !missed.is_empty() => {
-                        let has_missed = |id| missed.get(&id).is_some_and(|indexes| indexes.contains(&last.index));
-                        node.shared.channels.replay(ChannelMessage { channel, payload }, has_missed);
-                    }
-                    _ => {}
                 }
-            }
-        });
-        if let Err(error) = read {
-            for open in queries.values_mut().filter(|open| open.query.start() <= after) {
-                open.result = Err(error);
-                missed.remove(&open.query.connection);
+                Op::Message { channel, payload } if took_effect && !missed.is_empty() => {
+                    let has_missed = |id| missed.get(&id).is_some_and(|indexes| indexes.contains(&last.index));
+                    node.shared.channels.replay(ChannelMessage { channel, payload }, has_missed);
+                }
+                _ => {}
             }
         }
-        finished.extend(queries.extract_if(.., |_, open| open.result.is_err() || open.query.is_complete_at(last)));
+    });
+    if let Err(error) = read {
+        for open in queries.values_mut().filter(|open| open.position == after) {
+            open.result = Err(error);
+        }
     }
-    finished
+    queries.extract_if(.., |_, open| open.advance(after, last)).collect()
 }
 
 /// Visits at least one entry after the index `after`.

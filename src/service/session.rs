@@ -86,7 +86,7 @@ pub(crate) struct SharedState {
     pub(crate) command_stats: CommandStats,
     pub(crate) slow_commands: SlowCommands,
     pub(crate) monitors: Arc<Monitors>,
-    pub(crate) proxies: ProxyClients,
+    pub(crate) proxies: Arc<ProxyClients>,
     /// The linearizable reads that this node has answered without leading.
     pub(crate) follower_reads: AtomicU64,
     /// How often a command has stepped aside while its values were read from the disk.

@@ -61,7 +61,7 @@ impl Framing {
             node,
             term,
             output: Mutex::default(),
-            is_detached: false.into(),
+            is_detached: true.into(),
             has_hung_up: false.into(),
             has_pushes: false.into(),
             push_signal: OnceLock::new(),
@@ -72,6 +72,11 @@ impl Framing {
     pub(crate) fn is_current(&self) -> bool {
         let is_leaving = self.node.shared.drain.phase() >= DrainPhase::Dismissing || self.node.is_stopping.load(SeqCst);
         self.node.serving() == self.term && !is_leaving
+    }
+
+    /// Until now, the node could take the attachment for a stranger, and evict it.
+    pub(crate) fn note_resumed(&self) {
+        self.is_detached.store(false, SeqCst);
     }
 
     pub(crate) fn detach(&self) {

@@ -262,7 +262,9 @@ impl Attachment {
         let had_pushes = has_pushes.swap(false, SeqCst);
         let release = || pipeline.replies.with(|slots| slots.release_held_messages());
         match self.subscribed_at {
-            Some(index) => self.cursor.delivered = self.cut_messages(pipeline, index, release)?,
+            Some(index) => {
+                self.cursor.delivered = self.cursor.delivered.max(self.cut_messages(pipeline, index, release)?)
+            }
             None if self.awaits_pushes => release(),
             // RESET has ended a MONITOR.
             None if had_pushes => pipeline.replies.with(|slots| slots.messages.drop_held()),

@@ -3,7 +3,7 @@
 use super::link::{Backoff, Link, poll_entry, receive_into, sleep};
 use super::resumable::{Close, Resumable};
 use super::shared::{Application, Proxy};
-use super::view::{NodeAddress, Route, SILENCE_MAX, Target};
+use super::view::{NodeAddress, Progress, Route, SILENCE_MAX, Target};
 use crate::connection::attachment::frames::{HEADER_BYTES, PAYLOAD_BYTES_MAX, read_frame};
 use crate::net::sockets::{NonBlocking, WithDeadline};
 use crate::runtime::bell::BellListener;
@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::io::{self, ErrorKind, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 /// After the last reply, input is discarded for so long. A reset would destroy replies in transit.
@@ -23,13 +23,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) fn serve(proxy: &Proxy, application: &Application) {
     let mut bell = BellListener::default();
     bell.listen(&proxy.bell);
-    let (route, committed) = proxy.look(|view| (view.route.clone(), Arc::clone(&view.committed)));
+    let (route, progress) = proxy.look(|view| (view.route.clone(), Arc::clone(&view.progress)));
     let mut connection = ProxiedConnection {
         proxy,
         application,
         state: Resumable::new(rand::random()),
         route,
-        committed,
+        progress,
+        is_gone: false,
         bell,
         link: None,
         has_attached: false,
@@ -54,7 +55,9 @@ struct ProxiedConnection<'a> {
     application: &'a Application,
     state: Resumable,
     route: Route,
-    committed: Arc<AtomicU64>,
+    progress: Arc<Progress>,
+    /// Whether the application has closed both sides. Its input still runs, and its replies are dropped.
+    is_gone: bool,
     bell: BellListener,
     link: Option<Link>,
     has_attached: bool,
@@ -76,6 +79,7 @@ impl ProxiedConnection<'_> {
                 Target::Outage => return Err(Close::NoLeader),
                 Target::Plain(_) if self.has_attached => return Err(Close::OldCluster),
                 Target::Plain(address) => return self.relay(&address.clone()),
+                Target::Unknown if self.link.is_none() => self.state.note_lost_leader(),
                 Target::Leader(_) | Target::Unknown => {}
             }
             self.send()?;
@@ -94,10 +98,6 @@ impl ProxiedConnection<'_> {
                         continue;
                     }
                     Target::Leader(_) => wake_at = Some(self.dial_at),
-                    _ if !self.state.is_paused() => {
-                        self.state.detach()?;
-                        continue;
-                    }
                     _ => {}
                 }
             }
@@ -116,6 +116,7 @@ impl ProxiedConnection<'_> {
             return Err(Close::NoLeader);
         }
         if self.route.term != before.term && self.link.is_some() {
+            self.state.note_lost_leader();
             self.detach()?;
         }
         self.backoff = Backoff::default();
@@ -178,8 +179,8 @@ impl ProxiedConnection<'_> {
 
     fn send(&mut self) -> Result<(), Close> {
         // A recent floor keeps the search of the next leader short.
-        let committed = self.committed.fetch_max(self.state.floor(), SeqCst);
-        let delivered = self.deliver(self.state.released())?;
+        let committed = self.progress.committed.fetch_max(self.state.floor(), SeqCst);
+        let delivered = self.deliver(self.state.released()).unwrap_or(self.state.released().len());
         self.state.note_delivered(delivered);
         let Some(link) = &mut self.link else { return self.state.pass_input(committed, &mut Vec::new()) };
         self.state.pass_input(committed, link.unsent.tail())?;
@@ -199,10 +200,12 @@ impl ProxiedConnection<'_> {
     fn receive(&mut self, wake_at: Option<Instant>) -> Result<(), Close> {
         let application =
             poll_entry(&self.application.socket, self.state.takes_input(), !self.state.released().is_empty());
+        // A closed socket would always be ready.
+        let application = if self.is_gone { self.bell.poll_entry(&application) } else { application };
         let leader = self.link.as_ref().map_or(application.clone(), |link| link.poll_entry(self.state.takes_frames()));
         let limit = wake_at.map(|time| time.saturating_duration_since(Instant::now()));
         let [_, has_input, has_frames] = sleep([self.bell.poll_entry(&application), application, leader], limit);
-        if has_input {
+        if has_input || self.is_gone {
             self.receive_input()?;
         }
         let Some(link) = self.link.as_mut().filter(|_| has_frames) else { return Ok(()) };
@@ -213,7 +216,10 @@ impl ProxiedConnection<'_> {
                     self.state.receive(kind, payload, link.unsent.tail())?;
                     link.received.consume(HEADER_BYTES + payload.len());
                 }
-                Ok(None) if received.is_ok() => return Ok(()),
+                Ok(None) if received.is_ok() => {
+                    self.progress.is_served.store(true, SeqCst);
+                    return Ok(());
+                }
                 // A node without a free slot answers in RESP.
                 Ok(None) | Err(_) => return self.detach(),
             }
@@ -227,7 +233,10 @@ impl ProxiedConnection<'_> {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof && !self.state.has_hung_up => {
                 self.state.has_hung_up = true
             }
-            Err(_) => return Err(Close::Application),
+            Err(_) => {
+                self.state.has_hung_up = true;
+                self.is_gone = true;
+            }
         }
         Ok(())
     }
@@ -237,7 +246,7 @@ impl ProxiedConnection<'_> {
         let mut link = self.proxy.dial(address, SILENCE_MAX, &|| true).map_err(|_| Close::OldCluster)?;
         link.allow_backpressure().map_err(|_| Close::OldCluster)?;
         let mut is_open = true;
-        while is_open {
+        while is_open && !self.is_gone {
             if !link.has_unsent() {
                 std::mem::swap(&mut link.unsent, &mut self.state.input);
             }

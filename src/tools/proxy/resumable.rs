@@ -120,6 +120,8 @@ pub(super) struct Resumable {
     tried_terms: Vec<u64>,
     /// Whether the connection has lost or lacked a leader, and has not advanced since.
     is_paused: bool,
+    /// The same, but a dial that has merely reached another node does not count.
+    has_lost_leader: bool,
 }
 
 impl Resumable {
@@ -197,8 +199,16 @@ impl Resumable {
         Ok(())
     }
 
+    pub(super) fn note_lost_leader(&mut self) {
+        self.has_lost_leader = self.needs_attachment();
+        self.is_paused = self.has_lost_leader;
+    }
+
     /// Goes back to the last checkpoint, because the attachment has broken or cannot be made.
     pub(super) fn detach(&mut self) -> Result<(), Close> {
+        if self.is_welcome() {
+            self.note_lost_leader();
+        }
         self.attachment = AttachmentState::default();
         self.output.truncate(self.released);
         self.is_paused = self.needs_attachment();
@@ -211,7 +221,7 @@ impl Resumable {
         if self.has_hung_up {
             let is_answered = sent == self.input.len() && (batch_bytes > 0 || !self.is_attached());
             // The library may repeat its requests on another connection.
-            let would_run_late = self.is_paused && sent == 0;
+            let would_run_late = self.has_lost_leader && sent == 0;
             if is_answered || would_run_late {
                 return Err(Close::Application);
             }
@@ -305,6 +315,7 @@ impl Resumable {
         if checkpoint.has_advanced || awaits_application {
             self.tried_terms.clear();
             self.is_paused = false;
+            self.has_lost_leader = false;
         }
         Ok(())
     }

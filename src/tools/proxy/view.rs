@@ -6,7 +6,7 @@ use crate::raft::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// A node that has sent no report for this long counts as unreachable.
@@ -44,10 +44,19 @@ pub(super) struct Route {
     pub(super) outages: u64,
 }
 
+/// What the connections learn from their checkpoints, and note without a lock.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The highest index in a leader's report or checkpoint.
+    pub(super) committed: AtomicU64,
+    /// Whether an attachment has had a frame since the last tick. A full leader may evict the status link.
+    pub(super) is_served: AtomicBool,
+}
+
 pub(super) struct ClusterView {
     pub(super) route: Route,
-    /// The highest index in a leader's report or checkpoint. An outage replaces the counter, which old connections keep.
-    pub(super) committed: Arc<AtomicU64>,
+    /// An outage replaces it, so that old connections cannot affect another cluster.
+    pub(super) progress: Arc<Progress>,
     pub(super) members: BTreeMap<NodeId, String>,
     /// The node of the target, unless that node is too old to tell.
     target_node: Option<NodeId>,
@@ -61,7 +70,7 @@ impl ClusterView {
     pub(super) fn new(now: Instant) -> ClusterView {
         ClusterView {
             route: Route::default(),
-            committed: Arc::default(),
+            progress: Arc::default(),
             members: BTreeMap::new(),
             target_node: None,
             target_seen: now,
@@ -112,7 +121,7 @@ impl ClusterView {
             (Service::Attachments, _) => Target::Leader(address.clone()),
         };
         if report.service == Service::Attachments {
-            self.committed.fetch_max(report.applied, Relaxed);
+            self.progress.committed.fetch_max(report.applied, Relaxed);
         }
         self.route.term = report.term;
         self.target_node = Some(report.node);
@@ -153,13 +162,17 @@ impl ClusterView {
     }
 
     pub(super) fn tick(&mut self, now: Instant, patience: Duration) {
+        let is_served = self.progress.is_served.swap(false, Relaxed);
+        if is_served && self.route.target == Target::Unknown {
+            self.target_seen = now;
+        }
         if self.has_target() && now >= self.target_seen + SILENCE_MAX {
             self.route.target = Target::Unknown;
             // The proxy itself may have been paused, and must first listen again.
             self.target_seen = now - SILENCE_MAX;
         } else if self.route.target == Target::Unknown && now >= self.target_seen + patience {
             self.route = Route { target: Target::Outage, term: 0, outages: self.route.outages + 1, ..self.route };
-            self.committed = Arc::default();
+            self.progress = Arc::default();
             self.latest_term = 0;
         }
     }

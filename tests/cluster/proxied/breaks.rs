@@ -233,6 +233,28 @@ fn a_subscriber_gets_each_message_once_while_its_attachments_break() {
 }
 
 #[test]
+fn subscribers_that_have_missed_different_parts_of_the_log_resume_together() {
+    let (cluster, tap, proxy) = start(Cluster::new(1));
+    let mut publisher = cluster.nodes[0].redis();
+    let (mut subscribers, mut held) = (Vec::new(), Vec::new());
+    for number in 0..6 {
+        let mut subscriber = proxy.redis();
+        subscriber.subscribe("c");
+        subscribers.push(subscriber);
+        let trap = tap.trap(|frame| frame.kind == OUTPUT);
+        run_all(&mut publisher, &format!("PUBLISH c {number}; SET filler {}", "x".repeat(700 << 10)));
+        held.push(trap.wait());
+    }
+    drop(held);
+    for (first, subscriber) in subscribers.iter_mut().enumerate() {
+        for number in first..6 {
+            assert_eq!(shown(&subscriber.receive().expect("a message")), format!("[message c {number}]"));
+        }
+        assert_eq!(subscriber.run("PING"), Reply::texts(&["pong", ""]));
+    }
+}
+
+#[test]
 fn a_cache_is_flushed_after_a_break_and_a_blocked_client_gets_its_pushes() {
     let (cluster, tap, proxy) = start(Cluster::new(1));
     let (mut redis, mut other) = (proxy.redis(), cluster.nodes[0].redis());

@@ -1,7 +1,7 @@
 //! When a proxied connection is closed, and that a proxy adds no rights.
 
 use super::process::{ProxyProcess, start};
-use super::tap::{BATCH, CHECKPOINT, GREETING, OUTPUT, PREAMBLE, Verdict};
+use super::tap::{BATCH, CHECKPOINT, Frame, GREETING, OUTPUT, PREAMBLE, Verdict};
 use crate::clients::blocking::{run_all, shown};
 use crate::harness::Cluster;
 use crate::harness::redis::{Redis, Reply, assert_closed};
@@ -15,6 +15,13 @@ use std::net::Shutdown;
 use std::process::Command;
 
 const SECRET: &str = "the-secret-of-the-users-of-these-tests";
+
+fn rename_channel(frame: &mut Frame) -> Verdict {
+    while let Some(at) = frame.find("own:c").filter(|_| frame.kind == PREAMBLE) {
+        frame.payload[at] = b'x';
+    }
+    Verdict::Pass
+}
 
 #[test]
 fn a_greeting_gives_no_rights_and_a_revoked_login_ends_the_connection() {
@@ -50,14 +57,33 @@ fn a_greeting_gives_no_rights_and_a_revoked_login_ends_the_connection() {
     let trap = tap.trap(|frame| frame.kind == BATCH);
     subscriber.send(&["PING"]).expect("the proxy reads");
     let held = trap.wait();
+    tap.set_rule(rename_channel);
+    drop(held);
+    assert_closed(subscriber);
+
+    // Another command takes the place of a write that the log names.
+    let mut forger = log_in();
+    let trap = tap.trap(|frame| frame.kind == OUTPUT);
+    forger.send_bytes(b"SET own:k 1\n").expect("the proxy reads");
+    let held = trap.wait();
     tap.set_rule(|frame| {
-        if let Some(at) = frame.find("own:c").filter(|_| frame.kind == PREAMBLE) {
-            frame.payload[at] = b'x';
+        if frame.kind == BATCH {
+            frame.payload = b"SCRIPT KILL\n".to_vec();
         }
         Verdict::Pass
     });
     drop(held);
-    assert_closed(subscriber);
+    assert_closed(forger);
+
+    // A subscription that has ended needs no permission.
+    let trap = tap.trap(|frame| frame.has(BATCH, "PING"));
+    let mut former = log_in();
+    run_all(&mut former, "SUBSCRIBE own:c; UNSUBSCRIBE own:c");
+    former.send(&["PING", "QUIT"]).expect("the proxy reads");
+    let held = trap.wait();
+    tap.set_rule(rename_channel);
+    drop(held);
+    assert_eq!([former.next_wire(), former.next_wire()], ["+PONG", "+OK"]);
 
     // Without the connection's secret, a greeting finds no reply.
     let mut stranger = log_in();
@@ -81,7 +107,7 @@ fn a_greeting_gives_no_rights_and_a_revoked_login_ends_the_connection() {
     drop(held);
     assert_closed(redis);
     assert_closed(stranger);
-    proxy.wait_closes("leader", 3);
+    proxy.wait_closes("leader", 4);
     assert!(!proxy.log().contains(SECRET));
 }
 
@@ -185,6 +211,11 @@ fn after_a_hang_up_the_input_runs_but_a_waiting_pop_takes_nothing() {
     drop(worker);
     proxy.wait_closes("application", 2);
     assert_eq!(shown(&Reply::List(node.redis().pipeline(&["RPUSH q job", "GET n", "LLEN q"]))), "[1 2 1]");
+
+    // The first replies draw a reset.
+    proxy.redis().send(&["PING", "INCR m"].repeat(10)).expect("the proxy reads");
+    proxy.wait_closes("application", 3);
+    assert_eq!(node.redis().run("GET m"), Reply::text("10"));
 }
 
 #[test]

@@ -57,12 +57,8 @@ pub(super) fn serve(
     let own = attach(protocol.state(), client, frames.wire, &greeting, cursor)?;
     let node = Arc::clone(&client.host.node);
     let resp_node = Arc::clone(&protocol.state().node);
-    if resp_node.attachments.enter(&own, Instant::now() + node.shared.limits.request_timeout).is_err() {
-        own.framing.detach();
-        return Err(Closed);
-    }
-    let Err(exit) =
-        node.shared.proxies.count_during(&greeting.proxy, || run(protocol, client, frames, input, &greeting));
+    resp_node.attachments.enter(&own, Instant::now() + node.shared.limits.request_timeout)?;
+    let Err(exit) = run(protocol, client, frames, input, &greeting);
     own.framing.detach();
     let ended = send_end(client, exit);
     if ended.is_err() {
@@ -135,7 +131,8 @@ fn run(
     greeting: &Greeting,
 ) -> Result<Infallible, Exit> {
     let resumed = resume::run(protocol.state(), client, &mut frames, &mut input, greeting)?;
-    ProxiedClient::new(protocol, client, frames, resumed).serve(&mut input)
+    client.attached().0.framing.note_resumed();
+    ProxiedClient::new(protocol, client, frames, resumed, &greeting.proxy).serve(&mut input)
 }
 
 fn send_end(client: &mut ConnectedClient, exit: Exit) -> Result<(), Closed> {

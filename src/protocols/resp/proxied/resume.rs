@@ -22,13 +22,14 @@ use crate::protocols::resp::state::RespState;
 use crate::protocols::resp::subscribe::new_subscriptions;
 use crate::protocols::resp::tracking::{Tracking, TrackingOptions};
 use crate::runtime::grants::step::Step;
-use crate::service::limits::{WATCHED_BYTES_MAX, WATCHED_KEYS_MAX, timeout_ms};
+use crate::service::limits::{CHANNEL_BYTES_MAX, WATCHED_BYTES_MAX, WATCHED_KEYS_MAX, timeout_ms};
 use crate::service::pubsub::keyspace::are_events_enabled;
 use crate::service::pubsub::{Leader, StreamPosition, Subscriptions};
 use crate::service::replies::values::Values;
 use crate::service::scripts::script_cache::Script;
 use crate::storage::files::record::MAX_VALUE;
 use apexkv_client::user::Need;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) const DENIED: Exit = Exit::End("the connection has lost its login, or the right to a subscription");
@@ -38,6 +39,9 @@ const UNLOGGED_MESSAGES: Exit =
     Exit::End("messages may be lost, because keyspace events or pubsub-replication no bypass the log");
 const GAP: Exit =
     Exit::End("the leader's log lacks the entries that the connection has missed; raise --retain-log-bytes");
+
+/// A preamble may name so many subscriptions that the client has ended, and may no longer have.
+const DENIED_NAMES_MAX: usize = 64;
 
 pub(super) struct Resumed {
     pub(super) preamble: Preamble,
@@ -68,7 +72,15 @@ pub(super) fn run(
         return Err(GAP);
     }
     let start = StreamPosition { path: node.message_path(), index: cursor.delivered };
-    let restorer = Restorer { state, client, values, start, preamble: Preamble::default(), watched_bytes: 0 };
+    let restorer = Restorer {
+        state,
+        client,
+        values,
+        start,
+        preamble: Preamble::default(),
+        watched_bytes: 0,
+        denied: BTreeSet::new(),
+    };
     let preamble = restorer.run(frames, input, greeting.preamble_bytes as usize)?;
     if cursor.is_user && !is_user(client) {
         return Err(DENIED);
@@ -150,6 +162,8 @@ struct Restorer<'a> {
     start: StreamPosition,
     preamble: Preamble,
     watched_bytes: usize,
+    /// The subscriptions without permission, with their kinds. A later record must end each.
+    denied: BTreeSet<(u8, Box<[u8]>)>,
 }
 
 impl Restorer<'_> {
@@ -179,6 +193,9 @@ impl Restorer<'_> {
                     frames.read_payload(self.client, length, input, record_bytes)?;
                 }
             }
+        }
+        if !self.denied.is_empty() {
+            return Err(DENIED);
         }
         frames.note_progress();
         self.state.publish();
@@ -223,6 +240,7 @@ impl Restorer<'_> {
                 self.watched_bytes = 0;
             }
             Record::Unsubscribe(kind, name) => {
+                self.denied.remove(&(kind as u8, name.into()));
                 if let Some(subscriptions) = &mut state.subscriptions {
                     subscriptions.remove(kind, name);
                 }
@@ -235,7 +253,12 @@ impl Restorer<'_> {
                 Tracking::enable(&mut state.tracking, options, own, None, &Context::of(self.client))
                     .map_err(|_| Exit::Detach)?;
             }
-            Record::Subscribe(kind, name) if !kind.is_permitted(name, &caller.permissions()) => return Err(DENIED),
+            Record::Subscribe(kind, name) if !kind.is_permitted(name, &caller.permissions()) => {
+                if name.len() > CHANNEL_BYTES_MAX || self.denied.len() == DENIED_NAMES_MAX {
+                    return Err(DENIED);
+                }
+                self.denied.insert((kind as u8, name.into()));
+            }
             Record::Subscribe(kind, name) => {
                 let subscriptions = state.subscriptions.get_or_insert_with(|| new_subscriptions(self.client, None));
                 subscriptions

@@ -13,12 +13,13 @@ use crate::dispatch::request::{Action, Request};
 use crate::forward::batch::answer_by_fate;
 use crate::forward::log_search::FoundReplies;
 use crate::forward::outcomes::Fate;
-use crate::keyspace::command::flags::PUBLISH;
+use crate::keyspace::command::flags::{BLIND, PUBLISH};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::proxied::preamble::Preamble;
 use crate::protocols::resp::proxied::resume::{DENIED, Resumed, is_user};
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::runtime::grants::step::Step;
+use crate::service::activity::proxies::ProxyClient;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
 use crate::service::replies::format::{Encoded, StatusSet};
@@ -60,6 +61,7 @@ pub(super) struct ProxiedClient<'a, 'w> {
     /// The decoded input that the proxy must keep, and whether the connection has answered any of it itself.
     kept_bytes: usize,
     has_session_command: bool,
+    listing: ProxyClient,
 }
 
 impl<'a, 'w> ProxiedClient<'a, 'w> {
@@ -68,7 +70,9 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         client: &'a mut ConnectedClient,
         frames: ProxyInput<'w>,
         resumed: Resumed,
+        proxy: &str,
     ) -> Self {
+        let listing = ProxyClient::new(&client.node().shared.proxies, proxy);
         let Resumed { preamble, found, doubtful_bytes } = resumed;
         let next = client.attached().0.cursor.first;
         ProxiedClient {
@@ -81,6 +85,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             next,
             kept_bytes: 0,
             has_session_command: false,
+            listing,
         }
     }
 
@@ -97,7 +102,10 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             }
             self.answer(requests, input)?;
             drop(step);
-            input.consume(bytes);
+            if bytes > 0 {
+                // An incomplete request keeps its place in the queue for memory.
+                input.consume(bytes);
+            }
             self.kept_bytes += bytes;
             self.protocol.after_requests(self.client)?;
             match &pause {
@@ -283,6 +291,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         cover(&pipeline.node, reply_bytes.max(request.memory()))?;
         let mut out = Encoded::default();
         match fate {
+            Some(Fate::Applied(_)) if !request.has(BLIND) => return Err(DISAGREEMENT),
             Some(fate) => answer_by_fate(request, fate, &pipeline.node.shared, pipeline.node.level(), &mut out),
             None => request.answer(&Fault::overload(OVERTAKEN).into(), &mut out),
         }
@@ -389,6 +398,9 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         let is_user = is_user(self.client) || self.found.is_some();
         let (attachment, pipeline) = self.client.attached();
         attachment.cursor.is_user = is_user;
+        if is_user {
+            self.listing.count();
+        }
         Ok(attachment.send_checkpoint(pipeline, demand)?)
     }
 

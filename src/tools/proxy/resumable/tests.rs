@@ -26,6 +26,7 @@ fn attach(connection: &mut Resumable, term: u64) -> Greeting {
 fn with_request() -> Resumable {
     let mut connection = Resumable::new(7);
     assert_eq!(attach(&mut connection, 1).floor, None);
+    assert_eq!(connection.receive(FrameKind::Welcome, &[], &mut Vec::new()), Ok(()));
     reach(&mut connection, READY);
     connection.input.tail().extend_from_slice(b"request");
     assert_eq!(connection.pass_input(9, &mut Vec::new()), Ok(()));
@@ -63,4 +64,17 @@ fn the_input_of_an_application_that_has_left_is_not_resent() {
     let mut out = Vec::new();
     assert_eq!(connection.pass_input(9, &mut out), Err(Close::Application));
     assert!(out.is_empty());
+}
+
+#[test]
+fn a_dial_that_reaches_a_follower_does_not_drop_the_input_after_a_hang_up() {
+    let mut connection = Resumable::new(7);
+    connection.input.tail().extend_from_slice(b"request");
+    connection.has_hung_up = true;
+    attach(&mut connection, 1);
+    attach(&mut connection, 1);
+    reach(&mut connection, READY);
+    let mut out = Vec::new();
+    assert_eq!(connection.pass_input(9, &mut out), Ok(()));
+    assert!(out.ends_with(b"request"));
 }

@@ -18,7 +18,7 @@ fn late_and_foreign_reports_count_only_after_an_outage() {
     view.learn(&report(1, 3, 9, Service::None), &address(3), true, now);
     view.learn(&report(2, 1, 9, Service::Attachments), &address(1), true, now);
     view.learn_of_old_node(&address(3), now);
-    assert_eq!((&view.route, view.committed.load(Relaxed)), (&route, 50));
+    assert_eq!((&view.route, view.progress.committed.load(Relaxed)), (&route, 50));
 
     view.lose(NodeId(2));
     view.tick(now + SILENCE_MAX, SILENCE_MAX);
@@ -26,7 +26,7 @@ fn late_and_foreign_reports_count_only_after_an_outage() {
     assert_eq!(view.route.target, Target::Outage);
     view.learn(&report(2, 1, 1, Service::Attachments), &address(1), true, now);
     assert_eq!(view.route, Route { target: Target::Leader(address(1)), cluster: Some(2), term: 1, outages: 1 });
-    assert_eq!(view.committed.load(Relaxed), 10);
+    assert_eq!(view.progress.committed.load(Relaxed), 10);
 }
 
 #[test]
@@ -41,4 +41,15 @@ fn connections_are_relayed_only_while_the_leader_is_too_old() {
     assert_eq!(view.route.target, Target::Unknown);
     view.learn(&report(1, 3, 6, Service::Plain), &address(3), true, now);
     assert_eq!(view.route.target, Target::Plain(address(3)));
+}
+
+#[test]
+fn served_attachments_postpone_an_outage() {
+    let now = Instant::now();
+    let mut view = ClusterView::new(now);
+    view.progress.is_served.store(true, Relaxed);
+    view.tick(now + SILENCE_MAX, SILENCE_MAX);
+    assert_eq!(view.route.target, Target::Unknown);
+    view.tick(now + 2 * SILENCE_MAX, SILENCE_MAX);
+    assert_eq!(view.route.target, Target::Outage);
 }
