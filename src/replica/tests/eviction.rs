@@ -60,6 +60,7 @@ impl Cache {
     }
 }
 
+#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
 fn change_capacity_under_writes(seed: u64) {
     println!("APEXKV_SEED={seed}");
     let mut cache = Cache::filled(seed);

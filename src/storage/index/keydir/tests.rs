@@ -107,6 +107,7 @@ fn an_emptied_keydir_frees_its_slots_and_tables_and_fills_again() {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
 fn after_any_deletes_names_take_at_most_a_block_for_each_length_above_their_bytes() {
     const NAME_BLOCK_BYTES_MAX: usize = 8 << 10;
     let seed = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().expect("a number"));
