@@ -93,7 +93,7 @@ class Container:
         run("ip", "link", "set", f"to-{self.name}", "master", "bridge0", "up")
         run("ip", "-n", self.name, "address", "add", f"{address}/24", "dev", "eth0")
         run("ip", "-n", self.name, "link", "set", "eth0", "up")
-        aliases = self.service.get("networks", {}).get("default", {}).get("aliases", [])
+        aliases = (self.service.get("networks", {}).get("default") or {}).get("aliases", [])
         with Path("etc/hosts").open("a") as hosts:
             hosts.write(f"{address} {' '.join([self.name, *aliases])}\n")
         for port in self.service.get("ports", []):
