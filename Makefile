@@ -109,6 +109,7 @@ help-all:
 	@echo '                     with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo '  bench-compare      ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
 	@echo '  bench-beside-redis compare with Redis 8, alone and with the same durability; downloads it from conda-forge'
+	@echo '  bench-proxy        the proxy against HAProxy and a follower, its pause at a failover, and its memory: three minutes'
 	@echo '  bench-waiters      the cost of idle consumers, a burst of jobs and empty polls, against the last release'
 	@echo '  bench-cold         reads outside the page cache, against the last release; ARGS="--only limited" needs root'
 	@echo '  bench-pairs        this build against the last release (or OLD=DIR), Redis and itself, in pairs: half a minute a row'
@@ -248,6 +249,11 @@ bullmq:
 bench-beside-redis: $(if $(NEW),,bench-build) bullmq
 	@redis=$(or $(REDIS_8_SERVER),$(REDIS_SERVER),$$($(LOCATE) redis-8)) && PATH=$$(dirname "$$redis"):$$PATH NODE_PATH=$(abspath $(BUILD))/queues/node_modules \
 	python3 -B tests/bench/beside_redis.py $(PAIRS) $(ARGS)
+
+.PHONY: bench-proxy
+bench-proxy: $(if $(NEW),,build) bullmq
+	@NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/external/queues \
+	python3 -B tests/bench/through_proxy.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-waiters: $(if $(NEW),,build)
 	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \

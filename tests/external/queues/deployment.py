@@ -10,10 +10,11 @@ import shutil
 import socket
 import ssl
 import time
+from collections.abc import Iterable, Sequence
 from enum import Enum, auto
 from pathlib import Path
 
-from processes import HOST, TIMEOUT_SECONDS, Failure, Scratch, output
+from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output
 from servers import VOTERS, Disks
 from stores import ApexKV
 
@@ -41,13 +42,22 @@ def quote(file: str, pattern: str) -> str:
 class Deployment(ApexKV):
     """The settings of the drain are variables, so that release 0.3.0 can serve as a control."""
 
-    def __init__(self, scratch: Scratch, server: Path, access: Access, balancer_port: int | None = None) -> None:
+    def __init__(
+        self,
+        scratch: Scratch,
+        server: Path,
+        access: Access,
+        balancer_port: int | None = None,
+        *,
+        flags: Sequence[str] = (),
+        has_slow_disks: bool = True,
+    ) -> None:
         self.server = server
         self.uses_tls = access is Access.TLS_AND_LOGIN
         self.certs = scratch.new_folder("certs")
         self.ca = self.certs / "ca.pem"
         root_secret = self.certs / "root.secret"
-        environment = Disks(scratch).environment(0)
+        environment = Disks(scratch).environment(0) if has_slow_disks else {}
         environment["APEXKV_DRAIN_DELAY"] = quote(UNIT, r"^Environment=APEXKV_DRAIN_DELAY=(\w+)")
         if balancer_port:
             environment["APEXKV_ADVERTISE_BALANCER"] = f"{HOST}:{balancer_port}"
@@ -55,8 +65,9 @@ class Deployment(ApexKV):
             root_secret.touch(0o600)
             root_secret.write_text(secrets.token_hex(32))
             environment["APEXKV_ROOT_SECRET_FILE"] = str(root_secret)
-        super().__init__(scratch, server.parent, server=server, etcd_api=True, environment=environment)
+        super().__init__(scratch, server.parent, server=server, flags=flags, etcd_api=True, environment=environment)
         self.wait_ready()
+        self.secret = ""
         self.login = ""
         if self.uses_tls:
             self.client += ["--tls-dir", str(self.certs)]
@@ -64,7 +75,8 @@ class Deployment(ApexKV):
             self.client += ["--user", "root", "--secret-file", str(root_secret)]
             secret = self.certs / f"{USER}.secret"
             output([*self.client, "user", "add", USER, "--grant", "read-write:", "--secret-to", secret])
-            self.login = f"{USER}:{secret.read_text().strip()}@"
+            self.secret = secret.read_text().strip()
+            self.login = f"{USER}:{self.secret}@"
 
     def node_environment(self, node: int) -> dict[str, str]:
         if not self.uses_tls:
@@ -81,7 +93,7 @@ class Deployment(ApexKV):
             environment |= dict.fromkeys(["SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"], str(self.ca))
         return environment
 
-    def start_haproxy(self, port: int, node_ports: list[int]) -> None:
+    def start_haproxy(self, port: int, node_ports: list[int], nodes: Iterable[int] = range(VOTERS)) -> Process:
         """Changes only the addresses and the CA of the manual's recipe."""
         haproxy = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
         if not haproxy:
@@ -89,19 +101,19 @@ class Deployment(ApexKV):
         recipe = quote("docs/deploying.md", r"^```haproxy\n(.*?)^  server ")
         recipe = recipe.replace("127.0.0.1:6379", f"{HOST}:{port}").replace("/etc/haproxy/ca.pem", str(self.ca))
         lines = [line for line in recipe.splitlines() if self.uses_tls or "only with TLS" not in line]
-        lines += [f"  server node-{node} {HOST}:{node_ports[node]} port {self.admin_ports[node]}" for node in range(VOTERS)]
+        lines += [f"  server node-{node} {HOST}:{node_ports[node]} port {self.admin_ports[node]}" for node in nodes]
         config = self.scratch.new_folder("haproxy") / "haproxy.cfg"
         config.write_text("\n".join(lines) + "\n")
-        self.scratch.start([haproxy, "-db", "-n", 400, "-f", config])
+        process = self.scratch.start([haproxy, "-db", "-n", 400, "-f", config])
         self.scratch.wait_for("HAProxy", lambda: socket.create_connection((HOST, port))).close()
+        return process
 
-    def start_proxy(self) -> dict[str, str]:
-        """Returns the environment for applications that connect through it."""
-        port = self.scratch.port()
+    def start_proxy(self, port: int) -> Process:
+        tls = ["--tls-dir", str(self.certs)] if self.uses_tls else []
         endpoints = ",".join(f"{HOST}:{node_port}" for node_port in self.ports)
-        self.scratch.start([self.server, "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}"])
+        process = self.scratch.start([self.server, "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}", *tls])
         self.scratch.wait_for("the proxy", lambda: socket.create_connection((HOST, port))).close()
-        return self.client_environment(port)
+        return process
 
     def leader(self) -> int:
         reply = json.loads(output([*self.client, "set", "probe", ""]))

@@ -102,19 +102,26 @@ def restart_all(title: str, store: Deployment | RedisWithSentinel, workload: Wor
     """Returns whether all harm is known. The file restarts.log says when each restart began, and the errors after it."""
     chance = random.Random(options.seed)
     nodes = in_turn(store)
+    started = time.monotonic()
     for restart in range(options.restarts):
         progress(f"restart {restart + 1} of {options.restarts}")
         node = next(nodes)
         began = time.time()
         store.restart(node, kills)
         seconds = time.time() - began
-        workload.flow(PAUSE_SECONDS + chance.random())
+        workload.flow(PAUSE_SECONDS)
+        next_restart = started + (restart + 1) * options.period
+        while time.monotonic() < next_restart:
+            workload.supervise()
+            time.sleep(0.05)
+        time.sleep(chance.random())
         errors = {app.name: len(app.journal.errors) for app in workload.applications if app.journal.errors}
         with (store.scratch.folder / "restarts.log").open("a") as log:
             print(f"{time.strftime('%T', time.gmtime(began))} node {node}, {seconds:.1f} s; errors so far: {errors}", file=log)
+    duration = time.monotonic() - started
     stuck = workload.wait_for_progress(RECOVERY_SECONDS)
     workload.finish(options.patience)
-    return report(f"{title}, {options.restarts} {'kills' if kills else 'restarts'}", workload, stuck)
+    return report(f"{title}, {options.restarts} {'kills' if kills else 'restarts'} in {duration:.0f} s", workload, stuck)
 
 
 def behind_haproxy(scratch: Scratch, names: Sequence[str], options: Namespace, access: Access = Access.OPEN, kills: bool = False) -> bool:
@@ -132,7 +139,9 @@ def behind_haproxy(scratch: Scratch, names: Sequence[str], options: Namespace, a
 
 def behind_proxy(scratch: Scratch, names: Sequence[str], options: Namespace, kills: bool = False) -> bool:
     cluster = Deployment(scratch, options.server, Access.OPEN)
-    workload = Workload(scratch, names, options.rate, cluster.start_proxy())
+    port = scratch.port()
+    cluster.start_proxy(port)
+    workload = Workload(scratch, names, options.rate, cluster.client_environment(port))
     is_unharmed = restart_all("ApexKV behind its proxy", cluster, workload, options, kills)
     return is_unharmed and not any(harms_of(app, is_stuck=False) for app in workload.applications)
 
