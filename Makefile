@@ -94,6 +94,7 @@ help-all:
 	@echo '                     downloads them with npm and pip, and from conda-forge'
 	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy: ten minutes;'
 	@echo '                     needs haproxy, and downloads the rest; ARGS=--help lists more parts'
+	@echo '  ray-test           run the control service of Ray through the proxy, and kill each node; downloads Ray with pip'
 	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
 	@echo '  move-test          move Redis and etcd in and back, with faults and under BullMQ, Sidekiq and kube-apiserver; needs etcd and Sidekiq'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
@@ -448,6 +449,13 @@ move-test: $(if $(NEW),,build) bullmq
 restart-test: $(if $(NEW),,build)
 	@$(if $(filter redis-restarts redis-kills,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \
 	--server $(or $(NEW),$(BIN))/apexkv --scratch-in $(SCRATCH) --part restarts $(ARGS)
+
+.PHONY: ray-test
+ray-test: $(if $(NEW),,build)
+	@test -x $(BUILD)/ray/bin/pip || python3 -m venv $(BUILD)/ray
+	@$(BUILD)/ray/bin/pip install --quiet --disable-pip-version-check --requirement tests/external/ray/requirements.txt
+	@PYTHONPATH=tests/bench:tests/external/queues unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --net --pid --kill-child --mount-proc \
+	$(BUILD)/ray/bin/python -B tests/external/ray/control_service.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 # Only the part `backup` needs the last release, or the programs in OLD=DIR.
 SCALE_BACKS_UP = $(if $(filter --part% --help,$(ARGS)),$(findstring backup,$(ARGS)),yes)
