@@ -190,6 +190,7 @@ impl LoadArguments {
             queues: self.queues.unwrap_or(false),
             scratch_admin_ports: Vec::new(),
             etcd_endpoints: Vec::new(),
+            proxy: None,
             keys: self.keys.max(u64::from(self.writers)),
             rate: self.rate,
             depth: usize::from(self.depth),
@@ -253,6 +254,10 @@ pub(crate) struct RunArguments {
     /// the right to mount, and at least 3 nodes
     #[arg(long, conflicts_with_all = ["endpoints", "backup", "etcd"])]
     pub(crate) small_disks: bool,
+    /// Send the Redis clients and the queues through `apexkv proxy`, which must hide the faults from them. Implies
+    /// --redis
+    #[arg(long, conflicts_with = "endpoints")]
+    pub(crate) proxy: bool,
     /// Load and check this running cluster instead of a scratch cluster, without faults
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
     #[arg(conflicts_with_all = ["nodes", "keep", "scratch_in", "faults", "tls", "read_leases"])]

@@ -8,6 +8,7 @@
 //! | `ports` | checks and finds free ports |
 //! | `process` | starts, signals and stops the processes of one cluster |
 //! | [`network`] | proxies between the nodes, which can hold back data, delay it or break connections |
+//! | [`proxy`] | an `apexkv proxy` for the Redis clients |
 //! | [`read_leases`] | turns read leases on, and counts the reads that they serve |
 //! | [`scratch`] | a temporary cluster for one run, built from all of the above |
 //! | [`status`] | queries the STATUS of nodes and finds the leader |
@@ -17,6 +18,7 @@ mod members;
 pub(crate) mod network;
 mod ports;
 mod process;
+pub(crate) mod proxy;
 pub(crate) mod read_leases;
 pub(crate) mod scratch;
 pub(crate) mod status;

@@ -122,9 +122,16 @@ impl LocalCluster {
     /// Starts a proxy for the nodes, and returns its output. The proxy ends with this tool.
     pub(crate) fn start_proxy(&self, address: &str) -> io::Result<PipeReader> {
         let (reader, errors) = io::pipe()?;
+        self.proxy_command(address).stdout(Stdio::null()).stderr(errors).spawn().map(|_| reader)
+    }
+
+    pub(super) fn proxy_command(&self, address: &str) -> Command {
         let mut command = self.server_command();
         command.args(["proxy", "--listen", address, "--endpoints", &self.endpoints().join(",")]);
-        command.stdout(Stdio::null()).stderr(errors).spawn().map(|_| reader)
+        if let Some(dir) = &self.members[0].tls_dir {
+            command.arg("--tls-dir").arg(dir);
+        }
+        command
     }
 
     fn server_command(&self) -> Command {

@@ -4,6 +4,7 @@
 use super::disks::SmallDisks;
 use super::members::NodeConfig;
 use super::network::{Direction, LinkFault, Network};
+use super::proxy::ProxyProcess;
 use super::{
     LocalCluster, NodeExit, SHUTDOWN_TIMEOUT, describe, generate_certificates, members, ports, read_leases,
     server_binary, status,
@@ -179,6 +180,11 @@ impl ScratchCluster {
         self.leaving.remove(&node);
         let file = self.log_file(node);
         self.cluster.start_with_file(node, &file)
+    }
+
+    /// Starts a proxy for the nodes, on a free port.
+    pub(crate) fn start_proxy(&self) -> Result<ProxyProcess, Error> {
+        ProxyProcess::start(self.cluster.proxy_command("127.0.0.1:0"), self.folder.join("proxy.log"))
     }
 
     /// Removes all data of a stopped node.

@@ -7,6 +7,7 @@ use super::conclude::{self, command_line};
 use super::healing::{self, HealingDrill};
 use super::{attach, sampling};
 use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArguments};
+use crate::cluster::proxy::ProxyProcess;
 use crate::cluster::read_leases;
 use crate::cluster::scratch::{Equipment, ScratchCluster};
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
@@ -34,6 +35,7 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(|| rand::random::<u32>().into());
     let mut load = arguments.load.clone();
     load.mixed.get_or_insert(MIXED_CLIENTS);
+    load.redis |= arguments.proxy;
     load.coordination.get_or_insert(true);
     load.queues.get_or_insert(arguments.endpoints.is_empty());
     if !arguments.endpoints.is_empty() {
@@ -122,10 +124,12 @@ fn inject_and_verify(
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
+    let mut proxy = plan.arguments.proxy.then(|| scratch.start_proxy()).transpose()?;
     let settings = plan.load.settings(scratch.endpoints(), plan.seed);
     let settings = LoadSettings {
         scratch_admin_ports: scratch.admin_ports(),
         etcd_endpoints: scratch.etcd_endpoints(),
+        proxy: proxy.as_mut().map(ProxyProcess::wait_ready).transpose()?,
         ..settings
     };
     if let Some(endpoint) = settings.etcd_endpoints.first() {
@@ -153,6 +157,10 @@ fn inject_and_verify(
     let (executed, samples) = sampling::during(&sampled, started, || read_leases::count_during(&counted, inject));
     let ((injected, mut outcome), lease_reads) = executed;
     let mut evidence = load.finish();
+    let origin = SystemTime::now() - started.elapsed();
+    if let Some(proxy) = proxy {
+        evidence.judge_proxy(&proxy.log()?, origin);
+    }
     let stops = planned_stops(&injected);
     evidence.survivors = is_judged.then(|| survivors::check(&evidence.disruptions, &samples, &stops));
     evidence.faults = Some(injected.len());
@@ -169,8 +177,11 @@ fn inject_and_verify(
     if evidence.queues.as_ref().is_some_and(QueueFindings::has_lost_jobs) {
         // Also for an excused loss: only the nodes' logs can confirm the excuse.
         scratch.keep_folder();
-        let origin = humantime::format_rfc3339_millis(SystemTime::now() - started.elapsed());
+        let origin = humantime::format_rfc3339_millis(origin);
         screen.line(format_args!("Lost jobs: 0 s is {origin} in the logs in {}", scratch.folder().display()));
+    }
+    if evidence.proxy.is_some() && verdict.is_violation() {
+        screen.line(format_args!("0 s is {} in proxy.log", humantime::format_rfc3339_millis(origin)));
     }
     outcome?;
     // The drill replaces the data, which is the evidence of a violation.

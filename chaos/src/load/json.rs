@@ -78,6 +78,12 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
             "closed_excused": found.closed.values().sum::<u64>(),
             "violations": found.violations,
         })),
+        "proxy": evidence.proxy.as_ref().map(|found| json!({
+            "leaders": found.leaders,
+            "refused": found.refused,
+            "closed_excused": found.closed.values().sum::<u64>(),
+            "violations": found.violations,
+        })),
         "healing": evidence.healing.as_ref().map(|found| json!({
             "violations": found.violations.iter().map(|violation| violation.what).collect::<Value>(),
         })),

@@ -14,6 +14,7 @@
 //! | `session` | state shared by these threads; `outage` derives outages, `throughput` counts responses |
 //! | `threads` | starts and stops the threads, and collects what they recorded as `Evidence` |
 //! | `survivors` | judges each UNKNOWN and each closed subscriber by the state of its node |
+//! | `proxied` | judges the errors and closes that the clients of a proxy have seen |
 //! | `healing` | the result of the checks that follow the faults |
 //! | `verify` | reads all keys back |
 //! | `report` | computes the verdict; [`apexkv_chaos::linearizability`] checks the shared keys |
@@ -29,6 +30,7 @@ pub(crate) mod history;
 pub(crate) mod json;
 pub(crate) mod mixed;
 pub(crate) mod outage;
+pub(crate) mod proxied;
 mod record;
 pub(crate) mod redis;
 pub(crate) mod report;

@@ -4,6 +4,7 @@
 use super::bank::BankLedger;
 use super::coordination::findings::{CoordinationFindings, Violations};
 use super::etcd::findings::EtcdFindings;
+use super::proxied::ProxyFindings;
 use super::record::MixedCounts;
 use super::redis;
 use super::redis::queues::findings::{JobCounts, QueueFindings};
@@ -43,6 +44,8 @@ pub(crate) enum RunVerdict {
     EtcdViolated,
     /// A surviving node answered UNKNOWN or closed a subscriber, and no exception applies.
     SurvivorViolated,
+    /// A client of the proxy noticed a fault, and no exception applies.
+    ProxyViolated,
     /// This many keys could not be read; all others match.
     Unproved { unread: u64 },
     /// The linearizability check of a shared key's history hit its limit.
@@ -88,6 +91,9 @@ impl RunVerdict {
         if evidence.survivors.as_ref().is_some_and(|survivors| !survivors.violations.is_empty()) {
             return RunVerdict::SurvivorViolated;
         }
+        if evidence.proxy.as_ref().is_some_and(|proxy| !proxy.violations.is_empty()) {
+            return RunVerdict::ProxyViolated;
+        }
         if read_back.unread > 0 {
             return RunVerdict::Unproved { unread: read_back.unread };
         }
@@ -122,6 +128,7 @@ impl RunVerdict {
             | RunVerdict::QueuesViolated
             | RunVerdict::EtcdViolated
             | RunVerdict::SurvivorViolated
+            | RunVerdict::ProxyViolated
             | RunVerdict::HealingViolated { .. }
             | RunVerdict::CoordinationViolated { .. } => EXIT_VIOLATION,
             RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
@@ -222,6 +229,9 @@ fn rows(
     if let Some(findings) = &evidence.etcd {
         rows.push(etcd_row(findings));
     }
+    if let Some(findings) = &evidence.proxy {
+        rows.push(proxy_row(findings));
+    }
     if let Some(findings) = &evidence.survivors {
         rows.push(survivors_row(findings));
     }
@@ -251,6 +261,7 @@ fn headline(verdict: RunVerdict) -> String {
         RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
         RunVerdict::QueuesViolated => "VIOLATED: a job or a collection went wrong: see Queues".to_owned(),
         RunVerdict::EtcdViolated => "VIOLATED: an etcd client got a wrong result: see etcd".to_owned(),
+        RunVerdict::ProxyViolated => "VIOLATED: the proxy failed a client: see Proxy".to_owned(),
         RunVerdict::SurvivorViolated => {
             "VIOLATED: a surviving or draining node failed a client: see Survivors".to_owned()
         }
@@ -332,6 +343,15 @@ fn mixed_row(settings: &LoadSettings, counts: &MixedCounts, verdict: &linearizab
         row.lines.extend(counterexample.iter().map(ToString::to_string));
     }
     Some(row)
+}
+
+fn proxy_row(findings: &ProxyFindings) -> ReportRow {
+    let closed = grouped(findings.closed.values().sum());
+    let mut lines = vec![format!("{} leaders, {closed} closes excused", findings.leaders)];
+    lines.extend(findings.closed.iter().map(|(reason, count)| format!("  {}: {reason}", grouped(*count))));
+    lines.extend(findings.refused.iter().map(|(text, count)| format!("{} refused: {text}", grouped(*count))));
+    lines.extend(findings.violations.iter().take(LISTED_MAX).cloned());
+    ReportRow { label: "Proxy", lines, is_bad: !findings.violations.is_empty() }
 }
 
 fn survivors_row(findings: &SurvivorFindings) -> ReportRow {

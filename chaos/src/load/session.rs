@@ -2,6 +2,7 @@
 
 use super::history::{Violation, WriteNumber};
 use super::outage::{LeaderEvent, Outage, OutageTracker};
+use super::proxied::Incident;
 use super::record::OperationLog;
 use super::survivors::{Disruption, DisruptionKind};
 use super::throughput::Throughput;
@@ -45,6 +46,8 @@ pub(crate) struct LoadSettings {
     pub(crate) scratch_admin_ports: Vec<String>,
     /// Addresses of the etcd API of the nodes. Empty if that is not checked.
     pub(crate) etcd_endpoints: Vec<String>,
+    /// The address of the proxy, if the Redis clients use one in place of their nodes.
+    pub(crate) proxy: Option<String>,
     /// Total number of the writers' keys; at least one per writer.
     pub(crate) keys: u64,
     /// Maximum writes per second, summed over all writers.
@@ -101,6 +104,8 @@ pub(crate) struct LoadSession {
     pub(super) record: Mutex<OperationLog>,
     pub(super) throughput: Mutex<Throughput>,
     pub(super) disruptions: Mutex<Vec<Disruption>>,
+    /// What the clients of the proxy have seen.
+    pub(super) incidents: Arc<Mutex<Vec<Incident>>>,
 }
 
 impl LoadSession {
@@ -119,6 +124,7 @@ impl LoadSession {
             record: Mutex::default(),
             throughput: Mutex::default(),
             disruptions: Mutex::default(),
+            incidents: Arc::default(),
         }
     }
 

@@ -5,6 +5,7 @@ use super::coordination::findings::CoordinationFindings;
 use super::etcd::findings::EtcdFindings;
 use super::healing::HealingFindings;
 use super::outage::Outage;
+use super::proxied::{self, Incident, ProxyFindings, ProxyLog};
 use super::record::MixedCounts;
 use super::redis::queues::findings::QueueFindings;
 use super::session::{LoadSession, LoadSettings};
@@ -19,7 +20,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The displayed rate is measured over this time.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
@@ -43,6 +44,9 @@ pub(crate) struct Evidence {
     pub(crate) disruptions: Vec<Disruption>,
     /// The judgement of the disruptions; `None` if the nodes were not sampled.
     pub(crate) survivors: Option<SurvivorFindings>,
+    pub(crate) incidents: Vec<Incident>,
+    /// The judgement of the incidents; `None` if there was no proxy.
+    pub(crate) proxy: Option<ProxyFindings>,
     /// `None` unless `run` has started the cluster.
     pub(crate) healing: Option<HealingFindings>,
     /// How many faults were injected; `None` if the command injects none.
@@ -71,6 +75,15 @@ impl Evidence {
         let outages = self.outages.iter().map(|outage| time(outage.since)..time(outage.until));
         let elections = self.leaders.iter().skip(1).map(|(at, _)| time(*at)..time(*at));
         queues.explain_anomalies(faults.chain(outages).chain(elections));
+    }
+
+    /// Judges the incidents by the proxy's log, in which the run has started at `origin`.
+    pub(crate) fn judge_proxy(&mut self, log: &str, origin: SystemTime) {
+        let now = Instant::now();
+        let mut outages: Vec<_> = self.outages.iter().map(|outage| outage.since..outage.until).collect();
+        outages.extend(self.down_for.and_then(|time| now.checked_sub(time)).map(|since| since..now));
+        outages.push(self.started..self.leaders.first().map_or(now, |(at, _)| *at));
+        self.proxy = Some(proxied::check(&self.incidents, &ProxyLog::parse(log, self.started, origin), &outages));
     }
 
     /// Returns the workloads and checks that were left out, with the reasons.
@@ -226,6 +239,8 @@ impl Load {
             etcd,
             disruptions: std::mem::take(&mut *self.session.disruptions.lock()),
             survivors: None,
+            incidents: std::mem::take(&mut *self.session.incidents.lock()),
+            proxy: None,
             healing: None,
             faults: None,
             lease_reads: None,

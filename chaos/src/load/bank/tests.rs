@@ -11,6 +11,7 @@ fn settings(node: &MemoryNode) -> LoadSettings {
         coordination: false,
         queues: false,
         etcd_endpoints: Vec::new(),
+        proxy: None,
         scratch_admin_ports: Vec::new(),
         keys: 1,
         rate: None,

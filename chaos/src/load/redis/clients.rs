@@ -43,7 +43,7 @@ const WORKLOADS: [Workload; 9] = [
     |shared, client| shared.channel.publish(client),
     |shared, client| shared.channel.subscribe(client, false),
     |shared, client| shared.channel.subscribe(client, true),
-    |_, client| unanswered::run(client),
+    |_, client| if client.is_proxied() { counter::count_alone(client) } else { unanswered::run(client) },
 ];
 
 /// The running clients.

@@ -2,10 +2,12 @@
 
 use super::findings::RedisFindings;
 use super::reply::RedisReply;
+use super::witness::Witness;
+use crate::load::proxied::PROXY_TIMEOUT;
 use crate::load::session::{LoadSession, REPLY_TIMEOUT};
 use crate::load::survivors::DisruptionKind;
 use crate::tls;
-use apexkv_chaos::transport::Transport;
+use apexkv_chaos::transport::{Connector, Transport};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -14,6 +16,7 @@ use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Error, ErrorKind, Result, Write};
 use std::net::Shutdown;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A node that has withdrawn closes a client within this time of refusing it.
@@ -45,11 +48,27 @@ pub(super) struct RedisConnection {
     sent: VecDeque<Instant>,
     /// From the sending to the reply, for each UNKNOWN that the session has not been told of.
     unknown: Vec<Range<Instant>>,
+    /// Present if the connection goes to the proxy.
+    witness: Option<Witness>,
 }
 
 impl RedisConnection {
     pub(super) fn open(endpoint: &str) -> Result<RedisConnection> {
-        let stream = tls::connector().connect(endpoint, REPLY_TIMEOUT)?;
+        RedisConnection::greet(tls::connector().connect(endpoint, REPLY_TIMEOUT)?, None)
+    }
+
+    /// Connects to the session's proxy, which has no TLS, or else to a node.
+    pub(super) fn open_in(session: &LoadSession, node: usize) -> Result<RedisConnection> {
+        let Some(proxy) = &session.settings.proxy else {
+            return RedisConnection::open(&session.settings.endpoints[node]);
+        };
+        let witness = Witness::new(Arc::clone(&session.incidents));
+        let stream =
+            Connector::default().connect(proxy, PROXY_TIMEOUT).inspect_err(|error| witness.note_error(error))?;
+        RedisConnection::greet(stream, Some(witness))
+    }
+
+    fn greet(stream: Transport, witness: Option<Witness>) -> Result<RedisConnection> {
         let mut connection = RedisConnection {
             stream: BufReader::new(stream),
             run_id: None,
@@ -60,6 +79,7 @@ impl RedisConnection {
             refused_at: None,
             sent: VecDeque::new(),
             unknown: Vec::new(),
+            witness,
         };
         if let Some((user, secret)) = tls::login() {
             connection.log_in(user, secret)?;
@@ -76,7 +96,7 @@ impl RedisConnection {
             return Err(Error::other("the secret would be sent in plain text: use --tls-dir, or --insecure"));
         }
         let head = format!("*3\r\n$4\r\nAUTH\r\n${}\r\n{user}\r\n${}\r\n", user.len(), secret.len());
-        self.stream.get_mut().write_all(&[head.as_bytes(), secret, b"\r\n"].concat())?;
+        self.write(&[head.as_bytes(), secret, b"\r\n"].concat())?;
         let reply = self.receive()?;
         if reply.is_ok() { Ok(()) } else { Err(reply.into_error()) }
     }
@@ -92,13 +112,28 @@ impl RedisConnection {
                 write!(bytes, "${}\r\n{}\r\n", arg.as_ref().len(), arg.as_ref())?;
             }
         }
-        self.stream.get_mut().write_all(&bytes)
+        if let Some(witness) = &mut self.witness {
+            witness.note_sent(commands);
+        }
+        self.write(&bytes)
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        self.stream.get_mut().write_all(bytes).inspect_err(|error| self.note_error(error))
+    }
+
+    fn note_error(&self, error: &Error) {
+        if let Some(witness) = &self.witness {
+            witness.note_error(error);
+        }
     }
 
     pub(super) fn receive(&mut self) -> Result<RedisReply> {
-        let reply = RedisReply::read(&mut self.stream)?;
+        let reply = RedisReply::read(&mut self.stream).inspect_err(|error| self.note_error(error))?;
         let sent = self.sent.pop_front();
-        if reply == RedisReply::Unknown
+        if let Some(witness) = &self.witness {
+            witness.note_reply(&reply);
+        } else if reply == RedisReply::Unknown
             && let Some(sent) = sent
         {
             self.unknown.push(sent..Instant::now());
@@ -131,9 +166,12 @@ impl RedisConnection {
     }
 
     /// Sends one command. At the timeout, closes the sending side, and waits once more for the reply or for the end of
-    /// the connection.
+    /// the connection. The proxy gets no second chance.
     pub(super) fn call_or_hang_up(&mut self, command: &[&str]) -> Result<RedisReply> {
         self.send(&[command])?;
+        if self.witness.is_some() {
+            return self.receive();
+        }
         match self.stream.fill_buf() {
             Err(error) if is_timeout(&error) => self.hang_up(),
             Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
@@ -199,7 +237,13 @@ pub(super) struct RedisClient<'a, F = RedisFindings> {
 
 impl<'a, F: Findings> RedisClient<'a, F> {
     pub(super) fn endpoint(&self) -> &'a str {
-        &self.session.settings.endpoints[self.node]
+        let settings = &self.session.settings;
+        settings.proxy.as_ref().unwrap_or(&settings.endpoints[self.node])
+    }
+
+    /// Whether this client uses the proxy. Its closes are then judged at the end, and not by the state of a node.
+    pub(super) fn is_proxied(&self) -> bool {
+        self.session.settings.proxy.is_some()
     }
 
     pub(super) fn violation(&self, text: impl std::fmt::Display) {
@@ -220,7 +264,7 @@ impl<'a, F: Findings> RedisClient<'a, F> {
     pub(super) fn connect(&self) -> Option<RedisConnection> {
         let mut follows_closed_port = false;
         while self.session.is_writing() {
-            match RedisConnection::open(self.endpoint()) {
+            match RedisConnection::open_in(self.session, self.node) {
                 Ok(connection) => return Some(RedisConnection { follows_closed_port, ..connection }),
                 Err(error) => follows_closed_port |= error.kind() == ErrorKind::ConnectionRefused,
             }
@@ -251,7 +295,7 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                 }
                 if let Err(error) = stepped {
                     self.check_error(&error);
-                    let is_excused = !is_closed_by_node(&error) || connection.may_be_closed();
+                    let is_excused = self.is_proxied() || !is_closed_by_node(&error) || connection.may_be_closed();
                     closed_by = if is_excused { None } else { connection.run_id.take() };
                     // An open socket would accept a late reply, which the node then takes as delivered.
                     drop(connection);
@@ -278,3 +322,6 @@ pub(crate) fn insist(endpoint: &str, command: &[&str]) -> std::result::Result<()
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

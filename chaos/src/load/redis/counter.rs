@@ -1,11 +1,15 @@
 //! Redis clients that share keys with the native ones. One increments the bank's counter. The other reads the keys of
 //! the mixed clients with KEYS, which scans the whole keyspace and must not see an older state than GET.
+//!
+//! The unknown outcomes of native clients could hide a doubled increment, so the proxy also has clients with counters
+//! of their own.
 
 use super::connection::RedisClient;
 use super::reply::RedisReply;
 use crate::load::bank::{self, BankLedger};
 use crate::load::mixed;
 use apexkv_chaos::linearizability::{Answer, Call, Operation, Returned};
+use std::ops::RangeInclusive;
 
 /// Increments until the session ends.
 pub(super) fn count(client: &mut RedisClient<'_>) -> BankLedger {
@@ -31,6 +35,31 @@ fn record_reply(ledger: &mut BankLedger, reply: &RedisReply) {
         RedisReply::Refused(_) => {}
         _ => ledger.violations.push(format!("an INCR got the reply {reply:?}")),
     }
+}
+
+/// Increments a counter that no other client uses, until the session ends.
+pub(super) fn count_alone(client: &mut RedisClient<'_>) {
+    let key = format!("{}-redis_count_{}", client.session.settings.prefix, client.node);
+    let mut expected = 1..=1;
+    client.repeat(|client, connection| {
+        let reply = connection.call(&[&["INCR", &key]]);
+        if let Err(text) = check_increment(&mut expected, reply.as_ref().unwrap_or(&RedisReply::Unknown)) {
+            client.violation(text);
+        }
+        reply.map(drop)
+    });
+}
+
+/// Checks the reply to an increment, and advances `expected`. An unanswered increment may take effect once, at any time.
+fn check_increment(expected: &mut RangeInclusive<i64>, reply: &RedisReply) -> Result<(), String> {
+    let (least, most) = expected.clone().into_inner();
+    match reply {
+        RedisReply::Number(sum) if expected.contains(sum) => *expected = sum + 1..=most + 1,
+        RedisReply::Unknown => *expected = least..=most + 1,
+        RedisReply::Refused(_) => {}
+        _ => return Err(format!("an INCR got the reply {reply:?}, and not a number from {least} to {most}")),
+    }
+    Ok(())
 }
 
 /// Reads until the session ends.

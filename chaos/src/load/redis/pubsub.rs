@@ -108,7 +108,7 @@ impl Channel {
                     if let Err(error) = &listened {
                         client.check_error(error);
                         client.findings.lock().disconnected += 1;
-                        if is_closed_by_node(error) {
+                        if is_closed_by_node(error) && !client.is_proxied() {
                             let during = began..Instant::now();
                             client.session.note_disruption(DisruptionKind::SubscriberClosed, client.node, during);
                         }

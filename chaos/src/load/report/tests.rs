@@ -3,11 +3,12 @@ use crate::arguments::Arguments;
 use crate::load::coordination::findings::{CounterFindings, LeaseFindings, LockFindings, WatchFindings};
 use crate::load::healing::{HealingFindings, HealingViolation};
 use crate::load::history::Violation;
+use crate::load::proxied::{Incident, IncidentKind};
 use crate::load::redis::queues::findings::{Anomaly, MirrorCounts};
 use crate::load::throughput::Throughput;
 use crate::load::writer::WriterFindings;
 use clap::Parser;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 fn verdict(writes: u64, unread: u64, wrong_keys: &[u64]) -> RunVerdict {
     verdict_with(BankLedger::default(), writes, unread, wrong_keys)
@@ -45,6 +46,8 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
         etcd: None,
         disruptions: Vec::new(),
         survivors: None,
+        incidents: Vec::new(),
+        proxy: None,
         healing: None,
         faults: None,
         outages: Vec::new(),
@@ -257,4 +260,18 @@ fn a_skipped_check_of_healing_passes_and_is_listed_in_the_json() {
     let report = compose(&settings(0), &evidence, &read_back);
     let json = crate::load::json::render(&report, &evidence);
     assert!(json["verdict"] == "passed" && json["skipped"][0] == "the margin: too old", "{json}");
+}
+
+#[test]
+fn an_unexplained_close_by_the_proxy_fails_the_run() {
+    let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+    let close =
+        Incident { kind: IncidentKind::Closed, commands: "GET".to_owned(), during: evidence.started..evidence.ended };
+    for (incidents, code) in [(Vec::new(), 0), (vec![close], 1)] {
+        evidence.incidents = incidents;
+        evidence.judge_proxy("", SystemTime::UNIX_EPOCH);
+        let report = compose(&settings(0), &evidence, &read_back);
+        let is_shown = report.rows.iter().any(|row| row.label == "Proxy" && row.is_bad);
+        assert_eq!((report.verdict.exit_code(), is_shown), (code, code == 1), "{report:?}");
+    }
 }

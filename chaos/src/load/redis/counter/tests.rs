@@ -18,3 +18,17 @@ fn a_key_that_keys_does_not_find_counts_as_absent() {
     assert_eq!(read("*2|*1|+name|$-1"), Some(Answer::Absent), "it was removed between KEYS and GET");
     assert_eq!(read("-EXECABORT"), None);
 }
+
+#[test]
+fn a_lost_or_doubled_increment_of_an_unshared_counter_is_a_violation() {
+    let is_valid = |replies: &str| {
+        let mut expected = 1..=1;
+        replies.split(' ').all(|reply| check_increment(&mut expected, &RedisReply::of(reply)).is_ok())
+    };
+    for replies in [":1 :2", ":1 -OVERLOAD :2", "-UNKNOWN :2", "-UNKNOWN :1 :3"] {
+        assert!(is_valid(replies), "{replies}");
+    }
+    for replies in [":1 :1", ":1 :3", "-OVERLOAD :2", "-UNKNOWN :3", "-UNKNOWN :2 :4", "+OK"] {
+        assert!(!is_valid(replies), "{replies}");
+    }
+}

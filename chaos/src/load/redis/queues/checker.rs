@@ -6,6 +6,7 @@
 //! * With BLMOVE, a job leaves the queue once, and stays in its consumer's processing list until LREM removes it.
 //! * With BRPOP and redelivery, a fault may repeat or delay a job. These are [`Anomaly`]s, for which the caller must
 //!   find a fault.
+//! * Through the proxy there is no redelivery, so no fault explains an anomaly.
 
 use super::findings::{Anomaly, JobCounts};
 use super::losses::{self, FailedPop, JudgedLosses, Loss};
@@ -101,6 +102,8 @@ impl Job {
 #[derive(Debug)]
 pub(super) struct JobChecker {
     pop: Pop,
+    /// Whether a job may return to the queue.
+    has_redelivery: bool,
     /// The jobs of each producer, by number.
     jobs: Vec<Vec<Job>>,
     /// For each consumer, the BLMOVEs without a reply that no job accounts for yet.
@@ -116,12 +119,17 @@ impl JobChecker {
         let jobs = (0..producers).map(|_| Vec::new()).collect();
         JobChecker {
             pop,
+            has_redelivery: pop == Pop::Brpop,
             jobs,
             unanswered: BTreeMap::new(),
             failed_pops: Vec::new(),
             counts: JobCounts::default(),
             anomalies: Vec::new(),
         }
+    }
+
+    pub(super) fn without_redelivery(self) -> JobChecker {
+        JobChecker { has_redelivery: false, ..self }
     }
 
     /// Creates the jobs of a push before it is sent, because a consumer may get them before the producer gets its
@@ -187,7 +195,7 @@ impl JobChecker {
 
     /// Keeps an anomaly, or fails with it if nothing can explain it.
     fn anomaly(&mut self, text: String, during: Range<u64>) -> Result<(), String> {
-        if self.pop == Pop::Blmove {
+        if !self.has_redelivery {
             return Err(text);
         }
         if self.anomalies.len() < ANOMALIES_MAX {

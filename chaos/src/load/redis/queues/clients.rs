@@ -33,7 +33,7 @@ pub(crate) fn run(session: &LoadSession) -> QueueFindings {
 fn run_queues(session: &LoadSession, pops: &[Pop]) -> QueueFindings {
     let shared = Mutex::new(QueueFindings { mirror: Some(MirrorCounts::default()), ..QueueFindings::default() });
     let queues: Vec<Queue<'_>> = pops.iter().map(|pop| Queue::new(*pop, session, &shared)).collect();
-    let settled = run_clients(session, &shared, &queues).and_then(|()| rest::settle(&session.settings, &queues));
+    let settled = run_clients(session, &shared, &queues).and_then(|()| rest::settle(session, &queues));
     let mut findings = std::mem::take(&mut *shared.lock());
     for queue in queues {
         let checker = queue.checker.into_inner();

@@ -31,7 +31,8 @@ pub(super) struct Queue<'a> {
 
 impl<'a> Queue<'a> {
     pub(super) fn new(pop: Pop, session: &'a LoadSession, findings: &'a Mutex<QueueFindings>) -> Queue<'a> {
-        let checker = Mutex::new(JobChecker::new(pop, session.settings.endpoints.len()));
+        let checker = JobChecker::new(pop, session.settings.endpoints.len());
+        let checker = Mutex::new(if session.settings.proxy.is_some() { checker.without_redelivery() } else { checker });
         Queue { session, findings, pop, key: format!("{}-queue_{}", session.settings.prefix, pop.command()), checker }
     }
 
@@ -188,6 +189,7 @@ impl<'a> Queue<'a> {
             Ok(RedisReply::Nil | RedisReply::List(_)) => None,
             Ok(error) => Some(PopFailure::Error(format!("{error:?}"))),
             Err(error) if is_timeout(error) => Some(PopFailure::Abandoned),
+            Err(_) if self.session.settings.proxy.is_some() => Some(PopFailure::ClosedByProxy),
             Err(error) => Some(PopFailure::Error(error.to_string())),
         };
         if failure.is_some() || connection.has_hung_up() {

@@ -18,6 +18,8 @@ pub(super) struct FailedPop {
 pub(super) enum PopFailure {
     /// The consumer stopped waiting for a silent node. Redelivery ends at the socket, so this may lose one job.
     Abandoned,
+    /// Proxied pops have no redelivery, so this counts as abandoned. The close needs an excuse of its own.
+    ClosedByProxy,
     /// The node sent an error or ended the connection. Redelivery covers this.
     Error(String),
 }
@@ -42,6 +44,7 @@ impl FailedPop {
     fn describe(&self) -> String {
         let failure = match &self.failure {
             PopFailure::Abandoned => "abandoned by its consumer",
+            PopFailure::ClosedByProxy => "closed by the proxy",
             PopFailure::Error(text) => text,
         };
         let Range { start, end } = self.during;
@@ -86,7 +89,8 @@ fn seconds(microseconds: u64) -> String {
 
 /// Each abandoned pop excuses at most one loss. Pairing the earliest ends first excuses as many losses as possible.
 pub(super) fn judge(mut losses: Vec<Loss>, pops: &[FailedPop]) -> JudgedLosses {
-    let mut unmatched: Vec<&FailedPop> = pops.iter().filter(|pop| pop.failure == PopFailure::Abandoned).collect();
+    let mut unmatched: Vec<&FailedPop> =
+        pops.iter().filter(|pop| matches!(pop.failure, PopFailure::Abandoned | PopFailure::ClosedByProxy)).collect();
     unmatched.sort_by_key(|pop| pop.during.end);
     losses.sort_by_cached_key(|loss| loss.allowing_for_redelivery(pops).gone_by());
     let mut judged = JudgedLosses::default();

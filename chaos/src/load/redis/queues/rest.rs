@@ -5,7 +5,7 @@ use super::findings::Leftovers;
 use super::jobs::Queue;
 use super::mirror;
 use crate::load::redis::connection::RedisConnection;
-use crate::load::session::LoadSettings;
+use crate::load::session::LoadSession;
 use crate::tls;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -19,11 +19,12 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns what is left once nothing is missing, or when the time is up; `None` for a cluster that is not a scratch
 /// cluster. Fails unless the last attempt has found the queues empty.
-pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Option<Leftovers>> {
+pub(super) fn settle(session: &LoadSession, queues: &[Queue<'_>]) -> Result<Option<Leftovers>> {
+    let settings = &session.settings;
     let deadline = Instant::now() + settings.patience + REDELIVERY_DELAY;
     let mut node = 0;
     loop {
-        let attempt = drain(settings, queues, &settings.endpoints[node], deadline);
+        let attempt = drain(session, queues, node, deadline);
         let is_clean = attempt.as_ref().is_ok_and(|left| left.unwrap_or_default() == Leftovers::default());
         let is_at_rest = is_clean && queues.iter().all(|queue| queue.checker.lock().is_complete());
         if is_at_rest || Instant::now() > deadline {
@@ -34,13 +35,9 @@ pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Op
     }
 }
 
-fn drain(
-    settings: &LoadSettings,
-    queues: &[Queue<'_>],
-    endpoint: &str,
-    deadline: Instant,
-) -> Result<Option<Leftovers>> {
-    let mut connection = RedisConnection::open(endpoint)?;
+fn drain(session: &LoadSession, queues: &[Queue<'_>], node: usize, deadline: Instant) -> Result<Option<Leftovers>> {
+    let settings = &session.settings;
+    let mut connection = RedisConnection::open_in(session, node)?;
     let keys = mirror::keys(settings);
     let mut delete = vec!["DEL"];
     delete.extend(keys.iter().map(String::as_str));

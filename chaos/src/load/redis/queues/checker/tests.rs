@@ -197,3 +197,18 @@ fn a_processing_list_holds_exactly_the_jobs_that_were_moved_there_and_not_remove
     consume(&mut checker, 4, 4..5);
     assert_eq!(checker.finish(true).1, ["job 2 of producer 1 vanished from its processing list"]);
 }
+
+#[test]
+fn without_redelivery_a_repeated_or_overtaken_job_is_a_violation() {
+    let mut checker = pushed(Pop::Brpop, &[Pushed::Acknowledged; 2]).without_redelivery();
+    consume(&mut checker, 1, 10..20);
+    consume(&mut checker, 0, 30..40);
+    assert_fails(checker.popped(0, &job(1), 50..60), "left the queue twice");
+    assert_eq!(checker.finish(true).1, ["job 0 of producer 1 was overtaken by its job 1"]);
+}
+
+#[test]
+fn a_pop_that_the_proxy_has_closed_excuses_one_loss() {
+    let judged = with_losses(&[(1, 5), (1, 5)], &[(2, 3)], &PopFailure::ClosedByProxy).losses();
+    assert_eq!((judged.excused.len(), judged.violations.len()), (1, 1));
+}
