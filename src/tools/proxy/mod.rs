@@ -126,7 +126,7 @@ fn listen(flag: &str, name: &str, may_be_public: bool) -> Result<Vec<TcpListener
     let refusal = |problem: &str| Error::Config(format!("{flag} {name}: {problem}"));
     let resolved = name.to_socket_addrs().map_err(|error| refusal(&format!("{error}; write HOST:PORT")))?;
     let mut listeners = Vec::new();
-    for address in resolved.collect::<BTreeSet<SocketAddr>>() {
+    for address in accept::all_families(resolved.collect::<BTreeSet<SocketAddr>>()) {
         if !address.ip().is_loopback() && !may_be_public {
             return Err(refusal(
                 "secrets would cross the network unencrypted; use 127.0.0.1, or add --insecure on a private network",
