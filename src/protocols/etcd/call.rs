@@ -113,7 +113,8 @@ impl Method {
     /// Returns the memory with which a recipe builds one KV call from a request of `length` bytes. It copies the value
     /// a few times, and the name for each of its keys and ranges.
     pub(crate) fn recipe_bytes(self, length: usize) -> usize {
-        if self.is_recipe() { 4 * length + 12 * length.min(LARGEST_KEY) } else { 0 }
+        let value_bytes = if matches!(self, Method::Campaign | Method::Proclaim) { length } else { 0 };
+        if self.is_recipe() { 4 * value_bytes + 12 * length.min(LARGEST_KEY) } else { 0 }
     }
 }
 

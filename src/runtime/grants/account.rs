@@ -141,7 +141,8 @@ impl Grant {
             account.measure();
             is_granted = account.ledger.try_grant(demand);
         }
-        if !is_granted && !timeout.is_zero() {
+        let can_ever_fit = (bytes as u64) < memory::size();
+        if !is_granted && can_ever_fit && !timeout.is_zero() {
             is_granted = wait(&mut account, demand, timeout);
         }
         account.publish();

@@ -63,9 +63,16 @@ fn a_leader_takes_no_more_than_its_smallest_voter_can_hold() {
     cluster.transfer_to(1);
     wait_until("the limit of the follower", || cluster.nodes[1].metric("index_limit_bytes") >> 10 < LIMIT_KIB.into());
     let mut client = cluster.nodes[1].redis();
-    let value = "x".repeat(13 << 20);
-    let refused = client.call(&["MSET", "first", &value, "second", &value]).expect("a reply");
-    assert!(matches!(&refused, Reply::Error(text) if text.contains("may take 24 MiB")), "{refused:?}");
+    // Three copies of this value exceed the follower's memory.
+    let value = "x".repeat(64 << 20);
+    let refused = client.call(&["SET", "first", &value]).expect("a reply");
+    assert!(matches!(&refused, Reply::Error(text) if text.contains("a voter has too little")), "{refused:?}");
+    let mut set_both = |mib: usize| {
+        client.call(&["MSET", "first", &value[..mib << 20], "second", &value[..mib << 20]]).expect("a reply")
+    };
+    let refused = set_both(32);
+    assert!(matches!(&refused, Reply::Error(text) if text.contains("its changes may take")), "{refused:?}");
+    assert_eq!(set_both(13), Reply::ok(), "an entry may exceed an eighth of an empty follower's memory");
     fill(&mut client);
     cluster.wait_caught_up(1);
     assert!(cluster.nodes[0].is_running());
@@ -132,7 +139,10 @@ fn a_request_with_more_arguments_than_the_free_memory_holds_is_refused() {
     let mut redis = cluster.nodes[0].redis();
     for (command, count) in [("SUNION", 2_000_000), ("SUBSCRIBE", 700_000)] {
         let reply = redis.run(&format!("{command}{}", " n".repeat(count)));
-        assert!(matches!(&reply, Reply::Error(text) if text.contains("so many arguments")), "{command}: {reply:?}");
+        assert!(
+            matches!(&reply, Reply::Error(text) if text.contains("too little free memory")),
+            "{command}: {reply:?}"
+        );
     }
     assert_eq!(redis.run(&format!("EXISTS{}", " n".repeat(100_000))), Reply::Number(0));
 }
