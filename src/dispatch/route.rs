@@ -7,7 +7,6 @@ use crate::dispatch::{execute, expire, read};
 use crate::keyspace::command::flags::{BLIND, LOGIN, POINT, READ, STALE};
 use crate::keyspace::txn::Stop;
 use crate::replica::permissions::Permissions;
-use crate::runtime::grants::step::Step;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::replies::reply::Reply;
 use crate::service::users::caller::Principal;
@@ -15,13 +14,12 @@ use apexkv_client::user::Need;
 use std::sync::Arc;
 
 /// Runs or submits the first of `requests`, and as many of the next as can share its batch. Returns their number, at
-/// least 1.
+/// least 1. The caller has begun a [`Step`](crate::runtime::grants::step::Step), if its requests may be large.
 pub(crate) fn dispatch(
     pipeline: &mut Pipeline,
     requests: &[Request<'_>],
     principal: &Arc<Principal>,
 ) -> Result<usize, Interrupt> {
-    let _step = Step::begin();
     let count = choose_path(pipeline, requests, principal)?;
     pipeline.number += count as u64;
     Ok(count)

@@ -75,6 +75,7 @@ impl IndexMarks {
 
     /// Returns the size from which producers wait or are refused. With eviction, a cache keeps replacing its entries
     /// even if the capacity has fallen below its size.
+    #[inline]
     pub(super) fn limit(&self, index: MeasuredIndex, is_eviction_on: bool) -> u64 {
         let mut limit = index.capacity;
         if is_eviction_on {

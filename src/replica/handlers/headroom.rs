@@ -46,7 +46,9 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Returns the state of the disks and the index at this moment.
+    /// Returns the state of the disks and the index at this moment. A turn asks many times, and inlining leaves only
+    /// the fields that each caller reads.
+    #[inline(always)]
     pub(crate) fn space(&self) -> Space {
         let index = self.measured_index();
         let is_eviction_on = self.surroundings.eviction_rules.is_some();
@@ -64,6 +66,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    #[inline]
     pub(in crate::replica) fn measured_index(&self) -> MeasuredIndex {
         MeasuredIndex {
             bytes: self.applier.index_bytes(),
@@ -72,6 +75,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    #[inline]
     fn level_of(&self, disk: DiskSpace) -> DiskLevel {
         let headroom = match self.headroom.configured_bytes {
             Some(bytes) => bytes,
