@@ -182,14 +182,9 @@ impl MemoryPlan {
         self.usable() / 64
     }
 
-    /// Bounds the hints that startup buffers before it loads their keys.
+    /// Bounds the buffers through which startup merges all hints.
     pub(crate) fn hint_buffer_bytes_max(&self) -> u64 {
         self.usable() / 16
-    }
-
-    /// An index of this size is beyond its default limit, so startup applies the tombstones early.
-    pub(crate) fn crowded_index_bytes(&self) -> u64 {
-        self.usable() / 16 * 10
     }
 
     /// The number of entries that the log retains for followers, however small the entries are.

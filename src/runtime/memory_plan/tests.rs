@@ -41,7 +41,6 @@ const OF_USABLE: &[Row] = &[
     ("history on disk", MemoryPlan::history_disk_bytes_max, mib(512, 2_048, 32_768)),
     ("hint", MemoryPlan::hint_bytes_max, mib(4, 16, 256)),
     ("hint buffer", MemoryPlan::hint_buffer_bytes_max, mib(16, 64, 1_024)),
-    ("crowded index", MemoryPlan::crowded_index_bytes, mib(160, 640, 10_240)),
     ("retained entries", MemoryPlan::retained_entries_max, [838_860, 3_355_443, 53_687_091]),
     ("page cache", MemoryPlan::page_cache_bytes, mib(128, 512, 8_192)),
 ];

@@ -112,13 +112,6 @@ impl<L: Clone> PiecedStrings<L> {
         self.ends.remove(&id);
     }
 
-    /// At startup, when nobody reads: forgets the strings without a head.
-    pub(super) fn forget_headless(&mut self) {
-        if self.ends.len() != self.heads.len() {
-            self.ends = self.heads.values().map(|(id, _)| (*id, ReplacedPieces::new())).collect();
-        }
-    }
-
     /// Approximate memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.key_bytes + self.heads.len() * HEAD_BYTES + self.ends.len() * LINK_BYTES

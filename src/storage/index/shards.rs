@@ -49,6 +49,30 @@ impl<T> Shards<T> {
         self.0.iter_mut()
     }
 
+    /// Inserts many distinct entries. Each table gets its entries in batches, during which it stays in the CPU's cache.
+    pub(super) fn fill(&mut self, entries: impl ExactSizeIterator<Item = T>, hash_of: impl Fn(&T) -> u64) {
+        // All batches together take about a byte for each entry.
+        let batch_length = (entries.len() / TABLES / size_of::<(u64, T)>()).max(1);
+        let mut batches: Vec<Vec<(u64, T)>> = (0..TABLES).map(|_| Vec::new()).collect();
+        let flush = |batch: &mut Vec<(u64, T)>, table: &mut HashTable<T>| {
+            for (hash, entry) in batch.drain(..) {
+                table.insert_unique(hash, entry, &hash_of);
+            }
+        };
+        for entry in entries {
+            let hash = hash_of(&entry);
+            let batch = &mut batches[table_of(hash)];
+            batch.reserve_exact(batch_length - batch.len());
+            batch.push((hash, entry));
+            if batch.len() == batch_length {
+                flush(batch, self.of_mut(hash));
+            }
+        }
+        for (batch, table) in batches.iter_mut().zip(&mut self.0) {
+            flush(batch, table);
+        }
+    }
+
     /// Reserves capacity for about this many entries.
     pub(super) fn reserve(&mut self, entries: usize, hash_of: impl Fn(&T) -> u64) {
         for (number, table) in self.0.iter_mut().enumerate() {

@@ -12,6 +12,7 @@ use crate::storage::compaction::snapshot::SnapshotMaker;
 use crate::storage::disk::{Disk, remove_all};
 use crate::storage::files::data_file::{FileNumbers, FileOwner, ValueFile};
 use crate::storage::files::hint::HintLog;
+use crate::storage::files::hint_merge::HintMerge;
 use crate::storage::files::identity::{Admission, BootstrapRecord, Identity};
 use crate::storage::files::manifest::{FileState, Manifest, ManifestEntry};
 use crate::storage::files::membership::{LEVEL, Membership, MembershipEntry};
@@ -21,7 +22,6 @@ use crate::storage::files::sizing::Sizing;
 use crate::storage::files::state_hash::StateHash;
 use crate::storage::files::{batch, hint, manifest};
 use crate::storage::index::applier::Applier;
-use crate::storage::index::load::{self, Loader};
 use crate::storage::index::store::Store;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Edit, MergeState};
@@ -382,12 +382,9 @@ fn load_hints(
     store: &Store,
     sizing: Sizing,
 ) -> Result<LoadedHints> {
-    let mut loader = Loader::new(store, sizing);
+    let mut hints = HintMerge::new(disk, sorted.files.len() + sorted.sealed.len(), sizing);
     let mut loaded = LoadedHints { logs: Vec::new(), last_batch: 0 };
-    let mut with_tombstones = Vec::new();
-    let all_files = sorted.files.clone();
     for file in &mut sorted.files {
-        loader.make_room(disk, &all_files)?;
         let hint = file.hint(disk)?;
         let tombstone_bytes = hint.tombstone_bytes();
         if file.segment.header().data {
@@ -397,15 +394,12 @@ fn load_hints(
         }
         file.segment.publish_written(batch::align(file.end));
         loaded.last_batch = loaded.last_batch.max(hint.log.last_batch);
-        loader.add(&file.segment, hint);
-        if tombstone_bytes > 0 {
-            with_tombstones.push(&*file);
-        }
+        store.register_segment(Arc::clone(&file.segment));
+        hints.add(file.segment.id(), &hint)?;
     }
     let mut hash_known = manifest.base_hash.is_known();
     for (segment, listed) in &sorted.sealed {
         let FileState::Hinted(extent) = listed.state else { break };
-        loader.make_room(disk, &all_files)?;
         let needed = extent.first <= manifest.hints_required_through;
         let reason = match hint::read_sealed(disk, segment.header(), extent, needed)? {
             // A scan of the segment computes the missing state hash.
@@ -415,7 +409,8 @@ fn load_hints(
             Ok(mut hint) => {
                 hash_known = hint.log.hash.is_known();
                 loaded.logs.push(std::mem::take(&mut hint.log));
-                loader.add(segment, hint);
+                store.register_segment(Arc::clone(segment));
+                hints.add(segment.id(), &hint)?;
                 continue;
             }
             Err(reason) => reason,
@@ -425,14 +420,7 @@ fn load_hints(
     }
     let rest = sorted.sealed[loaded.logs.len()..].iter().map(|(segment, _)| segment).chain(&sorted.tail);
     let unread = rest.map(|segment| segment.length()).sum();
-    let needs_tombstones_again = loader.finish(entries_in(unread, &loaded.logs));
-    if needs_tombstones_again {
-        // Rereading these hints takes less memory than remembering the deleted keys. The log's hints need no second
-        // pass, because all older values are loaded before them.
-        for file in with_tombstones {
-            load::apply_tombstones(store, &file.hint(disk)?);
-        }
-    }
+    store.load(hints, entries_in(unread, &loaded.logs))?;
     Ok(loaded)
 }
 

@@ -2,8 +2,11 @@
 
 use super::*;
 use crate::storage::files::data_file::{DataFiles, ValueFile};
+use crate::storage::files::hint::hint_name;
+use crate::storage::files::hint_merge::HintMerge;
 use crate::storage::files::sizing::Sizing;
-use crate::storage::index::load::Loader;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 const USUAL_SEGMENT: u64 = 256 << 10;
 const HINT_BYTES: u64 = 16 << 10;
@@ -85,24 +88,58 @@ fn a_chosen_segment_size_holds_in_any_memory() {
     assert_eq!(engine.preparer.prepare(0).expect("prepared").length(), USUAL_SEGMENT);
 }
 
-#[test]
-fn deleted_keys_do_not_crowd_the_index_while_it_is_loaded() {
-    const KEYS: u64 = 30_000;
-    let engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+/// Writes overlapping files of puts and tombstones. Also returns the newest version of each key.
+fn random_files(engine: &Engine, seed: u64) -> (Vec<ValueFile>, BTreeMap<Vec<u8>, u64>) {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut files = DataFiles::new(&engine.merger.owner, USUAL_SEGMENT);
-    for index in 1..=2 * KEYS {
-        let key = &key(index % KEYS);
-        let operation = if index <= KEYS { Operation::Set { key, value: b"" } } else { Operation::Delete { key } };
-        files.append(EntryId { term: 1, index }, operation.into()).expect("written");
+    let mut newest = BTreeMap::new();
+    for file in 1..=20 {
+        // Keys differ before and after their 16th byte, or only in their length.
+        for (length, last) in (0..20).flat_map(|length| [(length, 0), (length, 1), (length, 255)]) {
+            if random.random_bool(0.5) {
+                continue;
+            }
+            let key = &[vec![0; length], vec![last]].concat();
+            let index = 100 * random.random_range(0..1_000) + file;
+            let operation =
+                if random.random() { Operation::Set { key, value: b"" } } else { Operation::Delete { key } };
+            files.append(EntryId { term: 1, index }, operation.into()).expect("written");
+            let version = newest.entry(key.clone()).or_insert(0u64);
+            *version = index.max(*version);
+        }
+        files.finish_file().expect("written");
     }
-    files.finish_file().expect("written");
-    let files: Vec<ValueFile> = files.keep();
+    (files.keep(), newest)
+}
+
+fn merge_of<'a>(disk: &'a dyn Disk, files: &[ValueFile]) -> HintMerge<'a> {
+    let mut merge = HintMerge::new(disk, files.len(), SMALL_NODE);
+    for file in files {
+        merge.add(file.segment.id(), &file.hint(disk).expect("readable")).expect("added");
+    }
+    merge
+}
+
+#[test]
+fn a_start_meets_only_the_newest_state_of_each_key_even_if_a_hint_is_lost() {
+    let seed = rand::random();
+    let engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+    let (files, newest) = random_files(&engine, seed);
     let disk = &*engine.hinter.disk;
-    let store = Store::default();
-    let mut loader = Loader::new(&store, SMALL_NODE);
-    for file in &files {
-        loader.make_room(disk, &files).expect("intact");
-        loader.add(&file.segment, file.hint(disk).expect("intact"));
-        assert!(store.index_bytes() < SMALL_NODE.plan().usable() * 3 / 4, "{} bytes", store.index_bytes());
-    }
+    disk.remove(&hint_name(files[3].segment.id())).expect("removed");
+    let mut visited = Vec::new();
+    merge_of(disk, &files).run(|_, found| visited.push((found.key.to_vec(), found.version))).expect("intact");
+    assert_eq!(visited, Vec::from_iter(newest), "seed {seed}");
+}
+
+#[test]
+fn a_hint_that_changes_during_a_start_fails_the_start() {
+    let engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+    let (files, _) = random_files(&engine, 1);
+    let disk = &*engine.hinter.disk;
+    let merge = merge_of(disk, &files);
+    let hint = disk.open(&hint_name(files[3].segment.id())).expect("opened");
+    hint.write_at(&[b"x"], hint.length().expect("a length") - 1).expect("written");
+    let error = merge.run(|_, found| assert!(!found.key.ends_with(b"x"))).expect_err("noticed");
+    assert!(matches!(error, Error::Io { .. }), "{error}");
 }

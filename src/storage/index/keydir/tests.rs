@@ -138,3 +138,16 @@ fn after_any_deletes_names_take_at_most_a_block_for_each_length_above_their_byte
         assert!(keydir.page(b"", b"").map(|(key, _)| key).is_sorted());
     }
 }
+
+impl Keydir {
+    pub(in crate::storage::index) fn from_sorted<'a>(
+        pairs: impl Iterator<Item = (&'a [u8], IndexedValue)>,
+        more: usize,
+    ) -> Keydir {
+        let mut keys = SortedKeys::default();
+        for (key, value) in pairs {
+            keys.push(key, value);
+        }
+        keys.into_keydir(more)
+    }
+}

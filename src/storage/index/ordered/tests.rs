@@ -1,3 +1,4 @@
+use super::sorted_run::{Element, SortedRun, abbreviate};
 use super::*;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -18,17 +19,35 @@ impl<const N: usize> SortedRun<N> {
     }
 }
 
-impl<const BLOCK_MAX: usize, const GROUP: usize> Ordered<BLOCK_MAX, GROUP> {
+impl<C: Node, const MAX: usize> Branch<C, MAX> {
     fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
-        for block in &self.blocks {
-            block.check(seed, key_of);
-        }
+        let children = || self.children.iter();
         self.heads.check(seed, key_of);
-        assert!(self.blocks.iter().all(|block| (1..BLOCK_MAX).contains(&block.elements.len())), "seed {seed}");
-        assert!(
-            self.heads.elements.iter().map(|head| head.number).eq(self.blocks.iter().map(SortedRun::first)),
-            "seed {seed}"
-        );
+        assert!(children().all(|child| (1..C::WIDTH_MAX).contains(&child.width())), "seed {seed}");
+        assert!(self.heads.elements.iter().map(|head| head.number).eq(children().map(C::first)), "seed {seed}");
+        assert_eq!(self.count(), children().map(C::count).sum::<u32>(), "seed {seed}");
+        assert_eq!(self.bytes(), children().map(C::bytes).sum::<usize>() + self.shifted_bytes_max(), "seed {seed}");
+    }
+
+    /// A new first child shifts so much.
+    fn shifted_bytes_max(&self) -> usize {
+        self.width() * Self::CHILD_BYTES
+    }
+}
+
+impl<const BLOCK_MAX: usize, const GROUP_MAX: usize> Ordered<BLOCK_MAX, GROUP_MAX> {
+    fn blocks(&self) -> impl Iterator<Item = &Block<BLOCK_MAX>> {
+        self.groups.children.iter().flat_map(|group| &group.children)
+    }
+
+    fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
+        self.groups.check(seed, key_of);
+        for group in &self.groups.children {
+            group.check(seed, key_of);
+        }
+        for block in self.blocks() {
+            block.0.check(seed, key_of);
+        }
     }
 }
 
@@ -66,7 +85,7 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
         );
         &*keys[number as usize]
     };
-    let mut ordered = Ordered::<16, 3>::default();
+    let mut ordered = Ordered::<16, 6>::default();
     let mut model = BTreeSet::new();
     let mut ends = false;
     let mut growth = 0.9;
@@ -116,7 +135,7 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
         ordered.remove(&keys[number as usize], &key_of);
         there[number as usize].set(false);
     }
-    assert!(ordered.range(b"", &key_of).next().is_none() && ordered.heads.elements.is_empty(), "seed {seed}");
+    assert!(ordered.range(b"", &key_of).next().is_none() && ordered.bytes() == 0, "seed {seed}");
 }
 
 #[test]
@@ -127,8 +146,8 @@ fn ascending_keys_fill_their_blocks_whether_inserted_or_bulk_loaded() {
     for number in 0..100_000 {
         ordered.insert(number, &key_of);
     }
-    assert!(ordered.blocks.len() < 220, "{} blocks", ordered.blocks.len());
-    let bulk_loaded = Ordered::<512>::from_sorted(100_000, &key_of);
+    assert!(ordered.blocks().count() < 220, "{} blocks", ordered.blocks().count());
+    let bulk_loaded = Ordered::<512>::from_sorted(0..100_000, &key_of);
     for ordered in [ordered, bulk_loaded] {
         ordered.check(0, &key_of);
         assert!(ordered.range(b"", &key_of).eq(0..100_000));
@@ -143,12 +162,12 @@ fn ascending_keys_fill_their_blocks_whether_inserted_or_bulk_loaded() {
 fn sparse_blocks_are_joined() {
     let keys: Vec<String> = (0..20_000).map(|number| format!("key:{number:08}")).collect();
     let key_of = |number: u32| keys[number as usize].as_bytes();
-    let mut ordered = Ordered::<512, 4>::from_sorted(20_000, &key_of);
+    let mut ordered = Ordered::<512>::from_sorted(0..20_000, &key_of);
     for number in (0..20_000).filter(|number| number % 100 > 0) {
         ordered.remove(key_of(number), &key_of);
     }
     ordered.check(0, &key_of);
-    assert!(ordered.blocks.len() <= 2, "{} blocks for 200 keys", ordered.blocks.len());
+    assert!(ordered.blocks().count() <= 2, "{} blocks for 200 keys", ordered.blocks().count());
     assert!(ordered.select(0..200).eq((0..20_000).step_by(100)));
 }
 
@@ -174,5 +193,38 @@ fn a_search_fetches_few_keys_whether_they_are_alike_or_not() {
         }
         assert!(fetched.get() <= 6_000, "{families:?}: {} keys fetched for 1,000 searches", fetched.get());
         assert!(of_inserting <= 900_000, "{families:?}: {of_inserting} keys fetched for 100,000 insertions");
+    }
+}
+
+#[test]
+fn sparse_groups_are_joined() {
+    let keys: Vec<String> = (0..20_000).map(|number| format!("key:{number:08}")).collect();
+    let key_of = |number: u32| keys[number as usize].as_bytes();
+    let mut ordered = Ordered::<16, 16>::from_sorted(0..20_000, &key_of);
+    for number in (0..20_000).filter(|number| number % 100 > 0) {
+        ordered.remove(key_of(number), &key_of);
+    }
+    ordered.check(0, &key_of);
+    assert!(ordered.groups.width() <= 13, "{} groups for 200 keys", ordered.groups.width());
+}
+
+/// `APEXKV_KEYS=500000000` runs the full size, in 10 GiB.
+#[test]
+#[allow(clippy::big_endian_bytes, reason = "such numbers sort like their bytes")]
+fn no_insertion_shifts_a_mebibyte_among_500_million_keys() {
+    let count: u32 = std::env::var("APEXKV_KEYS").map_or(500_000, |text| text.parse().expect("a number"));
+    let keys: Vec<[u8; 4]> = (0..count).map(u32::to_be_bytes).collect();
+    let key_of = |number: u32| &keys[number as usize][..];
+    let mut ordered = Ordered::<512>::default();
+    // Descending keys leave all nodes half full, and each split shifts all later nodes.
+    for number in (0..count).rev() {
+        ordered.insert(number, &key_of);
+    }
+    let in_a_group = ordered.groups.children.iter().map(Branch::shifted_bytes_max).max().expect("a group");
+    let among_groups = ordered.groups.shifted_bytes_max() * 500_000_000 / count as usize;
+    assert!(in_a_group + among_groups < 1 << 20, "{in_a_group} and {among_groups} bytes");
+    for number in (0..count).step_by(997) {
+        assert_eq!(ordered.rank(key_of(number), &key_of), u64::from(number));
+        assert_eq!(ordered.select(number.into()..u64::MAX).next(), Some(number));
     }
 }

@@ -21,3 +21,14 @@ fn few_entries_move_at_a_time() {
     let shares: f64 = (0..TABLES).map(share_of).sum();
     assert!((0.99..1.01).contains(&shares), "{shares}");
 }
+
+#[test]
+fn filling_leaves_no_entry_in_a_batch() {
+    let hash_of = |number: &u32| u64::from(*number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let mut shards = Shards::default();
+    shards.fill(0..200_000, hash_of);
+    for number in 0..200_000 {
+        assert!(shards.of(hash_of(&number)).find(hash_of(&number), |entry| *entry == number).is_some());
+    }
+    assert_eq!(shards.tables().map(|table| table.len()).sum::<usize>(), 200_000);
+}
