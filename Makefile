@@ -120,7 +120,7 @@ help-all:
 	@echo '  bench-import       import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
 	@echo '  bench-move         the pause of writes while a Redis with a million keys moves in and back: four minutes'
 	@echo '  bench-archive      SET beside a continuous backup; restores of one and ten million changes: five minutes'
-	@echo '  bench-capacity     20 million keys on three nodes: memory, restarts, replacing a node; needs 8 GiB of memory and 20 GB of disk'
+	@echo '  bench-capacity     20 million keys on three nodes, and 150 million on one: memory, restarts; needs 24 GiB of memory, 20 GB of disk'
 	@echo '  bench-stability    new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
 	@echo '  growth             throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                     for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What one cluster holds: fills three nodes with many keys, then measures memory, a backup, restarts and the replacement of a node.
 
-Run by `make bench-capacity`. It prints a table in Markdown, a row at a time.
+Then a sole node takes far more keys. Run by `make bench-capacity`. It prints tables in Markdown, a row at a time.
 """
 
 import argparse
@@ -14,7 +14,9 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import large_node
 from measuring import Object
+from paired import add_only
 from processes import Failure, Process, die_with_parent, output, run_main, scratch_in
 from resp import call
 from stores import ApexKV
@@ -160,9 +162,20 @@ def main() -> None:
     parser.add_argument("--scratch-in", type=Path, required=True, metavar="DIR", help="where the nodes keep their data")
     parser.add_argument("--keys", type=int, default=20_000_000, help="how many keys (default: %(default)s)")
     parser.add_argument("--value-size", type=int, default=100, help="bytes of each value (default: %(default)s)")
+    parser.add_argument("--keys-max", type=int, default=150_000_000, help="the sole node's second size (default: %(default)s)")
+    parser.add_argument("--old", type=Path, metavar="DIR", help="another build, whose restarts are compared on the sole node")
+    parts = ["cluster", "one-node"]
+    add_only(parser, parts)
     arguments = parser.parse_args()
-    with scratch_in(arguments.scratch_in) as scratch:
-        measure(ApexKV(scratch, arguments.new.resolve()), arguments.keys, arguments.value_size)
+    new = arguments.new.resolve()
+    for part in arguments.only or parts:
+        with scratch_in(arguments.scratch_in) as scratch:
+            if part == "cluster":
+                measure(ApexKV(scratch, new), arguments.keys, arguments.value_size)
+            else:
+                sizes = sorted({arguments.keys, arguments.keys_max})
+                large_node.measure(ApexKV(scratch, new, nodes=1), sizes, new, arguments.old)
+        print()
 
 
 if __name__ == "__main__":
