@@ -119,9 +119,10 @@ fn too_long(length: usize, limit: usize) -> Cow<'static, str> {
 
 /// Returns the line at `start` without its terminator, and the offset of the next line, or `None` if it is incomplete.
 /// Fails with `error` if it is too long.
+#[inline]
 fn line<'a>(bytes: &'a [u8], start: usize, error: &'static str) -> Result<Option<(&'a [u8], usize)>, &'static str> {
     let rest = bytes.get(start..).unwrap_or_default();
-    let end = rest.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\r');
+    let end = rest[..rest.len().min(LINE_BYTES_MAX)].iter().position(|byte| *byte == b'\r');
     match end {
         Some(end) if start + end + 2 <= bytes.len() => Ok(Some((&rest[..end], start + end + 2))),
         None if rest.len() >= LINE_BYTES_MAX => Err(error),
