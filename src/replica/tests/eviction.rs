@@ -22,10 +22,37 @@ impl Cache {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let key_bytes = random.random_range(300..800);
         let mut cache = Cache { alone: upgraded(Limits::default()), random, key_bytes };
+        cache.allocate_hash_tables();
         while cache.index_bytes() < FULL_BYTES {
             assert!(cache.write(100));
         }
         cache
+    }
+
+    /// Each of the index's 4,096 hash tables takes memory from its first key on. In a cache of a few thousand keys, the
+    /// unused tables would later displace several percent of the keys.
+    fn allocate_hash_tables(&mut self) {
+        for round in 0..200 {
+            let mut records = Vec::new();
+            for number in 0..80 {
+                let key = format!("{round}:{number}").into_bytes();
+                encode_operation(&mut records, &Operation::Set { key: &key, value: b"" });
+                encode_operation(&mut records, &Operation::Delete { key: &key });
+            }
+            let requests = (0..160).map(|slot| Request::Write { slot }).collect();
+            self.alone.outcome_of(batch(requests, records));
+        }
+    }
+
+    /// A large write can need several groups of evictions, and one group is in flight at a time.
+    fn finish_eviction(&mut self) {
+        for _ in 0..50 {
+            if !self.alone.replica.finish_eviction() && self.alone.replica.evictor.victims_in_flight == 0 {
+                return;
+            }
+            self.alone.pass(1);
+        }
+        panic!("the eviction does not end");
     }
 
     fn index_bytes(&self) -> u64 {
@@ -80,6 +107,7 @@ fn change_capacity_under_writes(seed: u64) {
             assert_eq!(cache.write(count), stop.is_none(), "only the stop refuses a write");
         }
         cache.alone.pass(5);
+        cache.finish_eviction();
         // A group takes a percent. Blocks of names and the tables of the index change in steps.
         assert!(cache.keys() >= most_keys * 97 / 100, "{} of {most_keys} keys are left", cache.keys());
         assert!(cache.index_bytes() <= bytes_max, "the index has grown to {} bytes", cache.index_bytes());
