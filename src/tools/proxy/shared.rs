@@ -16,8 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
-/// So many connections dial at a time.
-const HANDSHAKES_MAX: usize = 8;
+/// So many connections dial at a time. Each step of a handshake waits for the processor behind the connections that have
+/// already resumed, so a few at a time would starve the last of thousands.
+const HANDSHAKES_MAX: usize = 64;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Settings {
