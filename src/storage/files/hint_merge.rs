@@ -4,8 +4,9 @@
 //! *chunks* of whole keys. The merge holds one chunk of each hint. It reads the others again, and checks their CRCs.
 
 use crate::error::{Error, Result};
+use crate::runtime::memory::records::note_stored;
 use crate::storage::disk::Disk;
-use crate::storage::files::hint::{Hint, HintKey, hint_name, key_at};
+use crate::storage::files::hint::{self, Hint, HintKey, hint_name, key_at};
 use crate::storage::files::sizing::Sizing;
 use std::cmp::Ordering;
 use std::collections::binary_heap::PeekMut;
@@ -121,19 +122,23 @@ impl Eq for QueuedList {}
 pub(in crate::storage) struct HintMerge<'a> {
     disk: &'a dyn Disk,
     chunk_bytes: usize,
+    /// So many more bytes of rebuilt hints may stay in memory.
+    rebuilt_bytes_left: u64,
     lists: BinaryHeap<QueuedList>,
 }
 
 impl<'a> HintMerge<'a> {
     /// Prepares for at most so many `hints`.
     pub(in crate::storage) fn new(disk: &'a dyn Disk, hints: usize, sizing: Sizing) -> HintMerge<'a> {
-        let share = sizing.plan().hint_buffer_bytes_max() / hints.max(1) as u64;
-        HintMerge { disk, chunk_bytes: share.min(CHUNK_BYTES_MAX) as usize, lists: BinaryHeap::new() }
+        let budget = sizing.plan().hint_buffer_bytes_max();
+        let chunk_bytes = CHUNK_BYTES_MAX.min(budget / hints.max(1) as u64) as usize;
+        HintMerge { disk, chunk_bytes, rebuilt_bytes_left: budget, lists: BinaryHeap::new() }
     }
 
     /// Adds the hint of the file with this number.
     pub(in crate::storage) fn add(&mut self, file: u32, hint: &Hint) -> Result<()> {
-        let later = self.cut(hint);
+        let is_stored = hint.is_stored || self.spill(file, hint);
+        let later = self.cut(hint, is_stored);
         let mut list = Box::new(KeyList { file, order: self.lists.len(), chunk: Vec::new(), later, at: 0, key: 0..0 });
         if list.advance(self.disk)? {
             self.lists.push(QueuedList { key_start: list.key_start(), list });
@@ -141,16 +146,25 @@ impl<'a> HintMerge<'a> {
         Ok(())
     }
 
-    fn cut(&self, hint: &Hint) -> VecDeque<Chunk> {
+    /// Once rebuilt hints take too much memory, writes each in place of its unusable file. Returns whether it has.
+    fn spill(&mut self, file: u32, hint: &Hint) -> bool {
+        self.rebuilt_bytes_left = self.rebuilt_bytes_left.saturating_sub(hint.bytes() as u64);
+        // The disk may be full or read-only, and the hint may still fit the memory.
+        self.rebuilt_bytes_left == 0 && hint::write(self.disk, file, hint.encoded()).is_ok()
+    }
+
+    fn cut(&self, hint: &Hint, is_stored: bool) -> VecDeque<Chunk> {
         let mut chunks = VecDeque::new();
         let mut keys = hint.keys();
         let mut start = keys.at;
-        while keys.next().is_some() {
+        while let Some(found) = keys.next() {
+            // Snapshots and the scrub read overwritten records too.
+            note_stored(found.record_bytes.into());
             if keys.at - start < self.chunk_bytes && keys.at < keys.bytes.len() {
                 continue;
             }
             let bytes = &keys.bytes[start..keys.at];
-            if hint.is_stored && !chunks.is_empty() {
+            if is_stored && !chunks.is_empty() {
                 chunks.push_back(Chunk::Stored { range: start..keys.at, crc: crc32fast::hash(bytes) });
             } else {
                 chunks.push_back(Chunk::Held(bytes.to_vec()));

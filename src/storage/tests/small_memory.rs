@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::storage::files::data_file::{DataFiles, ValueFile};
-use crate::storage::files::hint::hint_name;
+use crate::storage::files::hint::{self, hint_name};
 use crate::storage::files::hint_merge::HintMerge;
 use crate::storage::files::sizing::Sizing;
 use rand::{RngExt, SeedableRng};
@@ -142,4 +142,21 @@ fn a_hint_that_changes_during_a_start_fails_the_start() {
     hint.write_at(&[b"x"], hint.length().expect("a length") - 1).expect("written");
     let error = merge.run(|_, found| assert!(!found.key.ends_with(b"x"))).expect_err("noticed");
     assert!(matches!(error, Error::Io { .. }), "{error}");
+}
+
+#[test]
+fn rebuilt_hints_that_exceed_their_memory_are_stored() {
+    let engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+    let (files, newest) = random_files(&engine, 1);
+    let disk = &*engine.hinter.disk;
+    let mut merge = HintMerge::new(disk, files.len(), Sizing::of(4 * HINT_BYTES));
+    for file in &files {
+        disk.remove(&hint_name(file.segment.id())).expect("removed");
+        merge.add(file.segment.id(), &file.hint(disk).expect("rebuilt")).expect("added");
+    }
+    let is_stored = |file: &ValueFile| hint::read(disk, file.segment.header()).expect("read").is_ok();
+    assert!(!is_stored(&files[0]) && files[5..].iter().all(is_stored));
+    let mut versions = Vec::new();
+    merge.run(|_, found| versions.push(found.version)).expect("intact");
+    assert_eq!(versions, Vec::from_iter(newest.into_values()));
 }
