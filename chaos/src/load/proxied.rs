@@ -60,7 +60,7 @@ enum Precondition {
 const REASONS: [(&str, Precondition); 4] = [
     ("no leader is reachable", Precondition::LongOutage),
     ("no leader has resumed it in time", Precondition::LongOutage),
-    ("three leaders in a row have failed", Precondition::NewLeaders(3)),
+    ("three leaders in a row have died", Precondition::NewLeaders(3)),
     ("the leader's log lacks the entries", Precondition::NewLeaders(1)),
 ];
 

@@ -111,6 +111,8 @@ pub(crate) enum Service {
 pub(crate) struct Report {
     pub(crate) cluster: u128,
     pub(crate) node: NodeId,
+    /// A random number that changes with each start of the node.
+    pub(crate) process: u64,
     pub(crate) term: u64,
     pub(crate) applied: u64,
     pub(crate) service: Service,
@@ -123,6 +125,7 @@ impl Report {
         FrameKind::Report.put_with(out, |out| {
             out.put_u128(self.cluster);
             out.put_u32(self.node.0);
+            out.put_u64(self.process);
             out.put_u64(self.term);
             out.put_u64(self.applied);
             let count = u8::try_from(self.members.len()).unwrap_or(u8::MAX);
@@ -139,6 +142,7 @@ impl Report {
         let mut report = Report {
             cluster: fields.u128()?,
             node: NodeId(fields.u32()?),
+            process: fields.u64()?,
             term: fields.number()?,
             applied: fields.number()?,
             service: read_choice(&mut fields, &[Service::None, Service::Attachments, Service::Plain])?,

@@ -154,6 +154,7 @@ impl ProxiedConnection<'_> {
         };
         self.dialed_at = Instant::now();
         let cluster = self.route.cluster.expect("a leader has named its cluster");
+        self.proxy.look(|view| self.state.forget_surviving_leaders(view));
         self.state.attach(cluster, self.route.term, &self.proxy.settings.name, link.unsent.tail())?;
         self.has_attached = true;
         self.link = Some(link);

@@ -2,6 +2,7 @@
 //! neither requests nor replies.
 
 use super::byte_queue::ByteQueue;
+use super::view::ClusterView;
 use crate::connection::attachment::frames::{
     Checkpoint, Demand, FrameKind, Greeting, OPENING, PAYLOAD_BYTES_MAX, SMALL_PAYLOAD_BYTES, TEXT_BYTES_MAX,
 };
@@ -61,7 +62,7 @@ impl Close {
                 ("broken_reply", "the leader has failed within over 4 MiB of replies; ask for less at a time")
             }
             Close::Crashes => {
-                ("crashes", "three leaders in a row have failed during one request; see the logs of the nodes")
+                ("crashes", "three leaders in a row have died during one request; see the logs of the nodes")
             }
             Close::Memory => {
                 ("memory", "it was the largest when memory ran out; read replies sooner, or raise --memory")
@@ -173,6 +174,11 @@ impl Resumable {
     pub(super) fn note_delivered(&mut self, count: usize) {
         self.output.consume(count);
         self.released -= count;
+    }
+
+    /// Precedes an attachment. A leader that has only lost its role does not count against the connection.
+    pub(super) fn forget_surviving_leaders(&mut self, view: &ClusterView) {
+        self.tried_terms.retain(|term| view.may_have_crashed(*term));
     }
 
     /// Begins an attachment. Like the other methods with `out`, it appends what the leader must get.

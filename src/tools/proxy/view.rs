@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 /// A node that has sent no report for this long counts as unreachable.
 pub(super) const SILENCE_MAX: Duration = CHECKPOINT_INTERVAL.saturating_mul(3);
+/// The view forgets older leaders that have died.
+const SUSPECTS_MAX: usize = 64;
 
 /// An address at which a node has answered. Behind a load balancer, the next connection may reach another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +66,8 @@ pub(super) struct ClusterView {
     last_report: Option<Instant>,
     /// The latest term of any node, whether it has a leader or not.
     latest_term: u64,
+    /// By term, the processes that have led and have reported no later term.
+    suspects: BTreeMap<u64, u64>,
 }
 
 impl ClusterView {
@@ -76,6 +80,7 @@ impl ClusterView {
             target_seen: now,
             last_report: None,
             latest_term: 0,
+            suspects: BTreeMap::new(),
         }
     }
 
@@ -86,6 +91,11 @@ impl ClusterView {
     /// Whether a node without a status link may be the leader.
     pub(super) fn is_searching(&self) -> bool {
         !matches!(self.route.target, Target::Leader(_)) || self.latest_term > self.route.term
+    }
+
+    /// False if the leader's process has outlived `term`, as after a handover, a pause or a partition.
+    pub(super) fn may_have_crashed(&self, term: u64) -> bool {
+        self.suspects.contains_key(&term)
     }
 
     /// Takes a report. Only a node that was reached `by_endpoint` may name the cluster: the address of a former member
@@ -102,6 +112,7 @@ impl ClusterView {
         }
         self.last_report = Some(now);
         self.latest_term = self.latest_term.max(report.term);
+        self.suspects.retain(|term, process| *process != report.process || *term >= report.term);
         if report.term < self.route.term {
             return;
         }
@@ -122,6 +133,10 @@ impl ClusterView {
         };
         if report.service == Service::Attachments {
             self.progress.committed.fetch_max(report.applied, Relaxed);
+            self.suspects.insert(report.term, report.process);
+            if self.suspects.len() > SUSPECTS_MAX {
+                self.suspects.pop_first();
+            }
         }
         self.route.term = report.term;
         self.target_node = Some(report.node);
@@ -173,6 +188,7 @@ impl ClusterView {
         } else if self.route.target == Target::Unknown && now >= self.target_seen + patience {
             self.route = Route { target: Target::Outage, term: 0, outages: self.route.outages + 1, ..self.route };
             self.progress = Arc::default();
+            self.suspects.clear();
             self.latest_term = 0;
         }
     }

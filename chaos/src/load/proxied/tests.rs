@@ -1,7 +1,7 @@
 use super::*;
 
 const GAP: &str = "closed a connection: the leader's log lacks the entries that the connection has missed";
-const CRASHES: &str = "closed a connection: three leaders in a row have failed during one request";
+const CRASHES: &str = "closed a connection: three leaders in a row have died during one request";
 const TERMS: [&str; 3] =
     ["the leader of term 2 is at a:1", "the leader of term 3 is at b:1", "the leader of term 4 is at a:1"];
 

@@ -13,12 +13,15 @@ use crate::service::replies::format::Encoded;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::replies::slots::{ReplySlot, Wait};
 use crate::storage::files::feature::Feature;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 /// How often a link looks for the changes that wake nobody, such as a step-down.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The same from an election until the new leader serves.
 const ELECTED_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+static PROCESS: LazyLock<u64> = LazyLock::new(rand::random);
 
 /// Returns `None` unless the node is a member that has recovered its log.
 pub(super) fn cluster_of(host: &Host) -> Option<u128> {
@@ -50,7 +53,8 @@ pub(super) fn serve(client: &ConnectedClient, socket: &ClientSocket) -> Result<F
             let with_address = |number| (number, host.node.outlet.cluster.client_address(number).unwrap_or_default());
             let members = position.members().iter().map(|member| with_address(member.number)).collect();
             let mut frame = Encoded::default();
-            Report { cluster, node, term, applied: position.applied, service, members }.put(&mut frame.bytes);
+            Report { cluster, node, process: *PROCESS, term, applied: position.applied, service, members }
+                .put(&mut frame.bytes);
             client.session.replies.push([ReplySlot::Ready(Box::new(frame))], |_| ());
             client.session.replies.wait(Wait::Drained)?;
             reported = Some((service, term));

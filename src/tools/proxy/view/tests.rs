@@ -5,7 +5,7 @@ fn address(node: u32) -> NodeAddress {
 }
 
 fn report(cluster: u128, node: u32, term: u64, service: Service) -> Report {
-    Report { cluster, node: NodeId(node), term, applied: 10 * term, service, members: Vec::new() }
+    Report { cluster, node: NodeId(node), process: node.into(), term, applied: 10 * term, service, members: Vec::new() }
 }
 
 #[test]
@@ -52,4 +52,17 @@ fn served_attachments_postpone_an_outage() {
     assert_eq!(view.route.target, Target::Unknown);
     view.tick(now + 2 * SILENCE_MAX, SILENCE_MAX);
     assert_eq!(view.route.target, Target::Outage);
+}
+
+#[test]
+fn only_a_later_term_from_the_same_process_shows_that_a_leader_has_not_crashed() {
+    let now = Instant::now();
+    let mut view = ClusterView::new(now);
+    for node in 1..=4 {
+        view.learn(&report(1, node, node.into(), Service::Attachments), &address(node), true, now);
+    }
+    view.learn(&report(1, 1, 2, Service::None), &address(1), true, now);
+    view.learn(&report(1, 2, 2, Service::None), &address(2), true, now);
+    view.learn(&Report { process: 99, ..report(1, 3, 4, Service::None) }, &address(3), true, now);
+    assert_eq!([1, 2, 3].map(|term| view.may_have_crashed(term)), [false, true, true]);
 }
