@@ -105,7 +105,7 @@ impl<C: Clone> Replica<C> {
         let has_state = !self.without_state && !self.snapshots.is_installing() && self.node.fork().is_none();
         for EntriesRequest { after, answer } in self.entry_pins.drain(..).filter(|_| has_state) {
             // Ignore errors: the request may have timed out.
-            let _ = answer.try_send(self.log.applied_after(&self.applier, after));
+            let _ = answer.try_send(self.log.applied_after(&self.applier, after, self.limits.retain_log_bytes));
         }
         for PinRequest { after, answer } in self.pins.drain(..).filter(|_| has_state) {
             let pinned = match after {

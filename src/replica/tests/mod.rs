@@ -11,6 +11,7 @@ mod history;
 mod listed;
 mod quiet;
 mod read_leases;
+mod resumptions;
 
 use super::*;
 use crate::raft::{NodeId, Settings};

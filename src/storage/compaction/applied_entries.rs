@@ -18,10 +18,16 @@ pub(crate) struct AppliedEntries {
 
 impl Log {
     /// Pins at least one applied entry after the index `after`. Returns `None` if the next entry has left the log, or
-    /// its effect is unknown. All applied entries must be frozen.
-    pub(crate) fn applied_after(&self, applier: &Applier, after: u64) -> Option<AppliedEntries> {
+    /// would have left a log that retains only `reach` bytes, or if its effect is unknown. All applied entries must be
+    /// frozen.
+    pub(crate) fn applied_after(&self, applier: &Applier, after: u64, reach: u64) -> Option<AppliedEntries> {
         let first = after + 1;
         if first < self.first().max(applier.first_effect_flag()) || first > applier.applied() {
+            return None;
+        }
+        let later = self.segment_of(first).next();
+        let is_too_old = later + self.fit(later, applier.applied(), reach) <= applier.applied();
+        if is_too_old {
             return None;
         }
         let count = self.fit(first, applier.applied(), PINNED_BYTES);
