@@ -9,10 +9,12 @@ use crate::forward::outcomes::Fate;
 use crate::raft::EntryId;
 use crate::replica::control::{Control, EntriesRequest};
 use crate::replica::event::send_control;
+use crate::runtime::grants::{audit, buffers};
 use crate::runtime::mailbox::bounded;
-use crate::service::budgets::memory::Reservation;
+use crate::service::budgets::memory::{Reservation, Share};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::replies::reply::WriteResult;
+use crate::service::session::SharedState;
 use crate::storage::files::origin::{COMMANDS_MAX, OriginValue, RequestId};
 use crate::storage::files::record::{self, Kind, Op, Record};
 use parking_lot::{Condvar, Mutex};
@@ -109,8 +111,48 @@ impl OpenQuery {
     }
 }
 
-/// Queries by their sources.
-type Queries = BTreeMap<u64, OpenQuery>;
+/// The queries of a node, by their sources. They use no threads, so the simulator runs them too.
+#[derive(Default)]
+pub(crate) struct Queries {
+    waiting: BTreeMap<u64, OpenQuery>,
+    finished: BTreeMap<u64, OpenQuery>,
+    serves_oldest: bool,
+}
+
+/// The queries that wait while the entries after the index `after` are read.
+pub(crate) struct SearchPart {
+    pub(crate) after: u64,
+    queries: BTreeMap<u64, OpenQuery>,
+    last: EntryId,
+}
+
+impl Queries {
+    pub(crate) fn add(&mut self, query: Query, memory: &Share) {
+        let result = Ok(FoundReplies { fates: BTreeMap::new(), memory: memory.reservation() });
+        let queries = if query.start() < query.through { &mut self.waiting } else { &mut self.finished };
+        queries.insert(query.source, OpenQuery { position: query.start(), query, result });
+    }
+
+    pub(crate) fn take_result(&mut self, source: u64) -> Option<Result<FoundReplies, SearchError>> {
+        self.finished.remove(&source).map(|own| own.result)
+    }
+
+    /// Returns `None` if no query waits.
+    pub(crate) fn begin_part(&mut self) -> Option<SearchPart> {
+        let positions = self.waiting.values().map(|open| open.position);
+        let after = if self.serves_oldest { positions.min() } else { positions.max() }?;
+        self.serves_oldest = !self.serves_oldest;
+        Some(SearchPart { after, queries: std::mem::take(&mut self.waiting), last: EntryId::default() })
+    }
+
+    /// Returns whether any query has got its result.
+    pub(crate) fn end_part(&mut self, SearchPart { after, mut queries, last }: SearchPart) -> bool {
+        let before = self.finished.len();
+        self.finished.extend(queries.extract_if(.., |_, open| open.advance(after, last)));
+        self.waiting.append(&mut queries);
+        self.finished.len() > before
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct LogSearch {
@@ -120,40 +162,30 @@ pub(crate) struct LogSearch {
 
 #[derive(Default)]
 struct SearchState {
-    waiting: Queries,
-    finished: Queries,
+    queries: Queries,
     is_running: bool,
-    serves_oldest: bool,
 }
 
 impl LogSearch {
     pub(crate) fn find(&self, node: &NodeContext, query: Query) -> Result<FoundReplies, SearchError> {
-        let result = Ok(FoundReplies { fates: BTreeMap::new(), memory: node.outlet.memory.output.reservation() });
-        if query.start() >= query.through {
-            return result;
-        }
         let source = query.source;
         let mut state = self.state.lock();
-        state.waiting.insert(source, OpenQuery { position: query.start(), query, result });
+        state.queries.add(query, &node.outlet.memory.output);
         loop {
-            if let Some(own) = state.finished.remove(&source) {
-                return own.result;
+            if let Some(result) = state.queries.take_result(source) {
+                return result;
             }
             if state.is_running {
                 self.changed.wait(&mut state);
                 continue;
             }
             state.is_running = true;
-            state.serves_oldest = !state.serves_oldest;
-            let mut queries = std::mem::take(&mut state.waiting);
-            let positions = queries.values().map(|open| open.position);
-            let after = if state.serves_oldest { positions.min() } else { positions.max() };
+            let mut part = state.queries.begin_part().expect("the own query is open");
             drop(state);
-            let finished = search_part(node, after.expect("the own query is open"), &mut queries);
+            let after = part.after;
+            part.search(&node.shared, |visit| read_entries(node, after, visit));
             state = self.state.lock();
-            state.waiting.append(&mut queries);
-            let has_results = !finished.is_empty();
-            state.finished.extend(finished);
+            let has_results = state.queries.end_part(part);
             state.is_running = false;
             // Otherwise this thread reads the next part too.
             if has_results {
@@ -163,46 +195,50 @@ impl LogSearch {
     }
 }
 
-/// Reads the next entries after the index `after`, for the queries that have come so far. Takes the finished queries.
-fn search_part(node: &NodeContext, after: u64, queries: &mut Queries) -> Queries {
-    let missed_indexes = |OpenQuery { query, position, .. }: &OpenQuery| {
-        query.delivered.map(|delivered| (query.connection, delivered.max(*position) + 1..=query.through))
-    };
-    let missed: BTreeMap<_, _> =
-        queries.values().filter(|open| open.position >= after).filter_map(missed_indexes).collect();
-    let mut last = EntryId::default();
-    let read = read_entries(node, after, |entry, took_effect| {
-        last = entry.id;
-        let payload = if entry.kind == Kind::Command { entry.payload } else { &[] };
-        for op in record::ops(payload).flatten() {
-            match op {
-                Op::Origin { key, value } => {
-                    let id = RequestId::from_key(key);
-                    if let Some(open) = queries.get_mut(&id.source)
-                        && id.is_proxied()
-                        && open.position >= after
-                    {
-                        open.learn(last.index, took_effect, id.number, value);
+/// Takes an entry, and whether that entry took effect.
+type Visit<'a> = &'a mut dyn FnMut(&Record<'_>, bool);
+
+impl SearchPart {
+    /// Searches the entries that `read` visits, for the queries that have come so far.
+    pub(crate) fn search(&mut self, shared: &SharedState, read: impl FnOnce(Visit<'_>) -> Result<(), SearchError>) {
+        let SearchPart { after, ref mut queries, ref mut last } = *self;
+        let missed_indexes = |OpenQuery { query, position, .. }: &OpenQuery| {
+            query.delivered.map(|delivered| (query.connection, delivered.max(*position) + 1..=query.through))
+        };
+        let missed: BTreeMap<_, _> =
+            queries.values().filter(|open| open.position >= after).filter_map(missed_indexes).collect();
+        let read = read(&mut |entry, took_effect| {
+            *last = entry.id;
+            let payload = if entry.kind == Kind::Command { entry.payload } else { &[] };
+            for op in record::ops(payload).flatten() {
+                match op {
+                    Op::Origin { key, value } => {
+                        let id = RequestId::from_key(key);
+                        if let Some(open) = queries.get_mut(&id.source)
+                            && id.is_proxied()
+                            && open.position >= after
+                        {
+                            open.learn(last.index, took_effect, id.number, value);
+                        }
                     }
+                    Op::Message { channel, payload } if took_effect && !missed.is_empty() => {
+                        let has_missed = |id| missed.get(&id).is_some_and(|indexes| indexes.contains(&last.index));
+                        shared.channels.replay(ChannelMessage { channel, payload }, has_missed);
+                    }
+                    _ => {}
                 }
-                Op::Message { channel, payload } if took_effect && !missed.is_empty() => {
-                    let has_missed = |id| missed.get(&id).is_some_and(|indexes| indexes.contains(&last.index));
-                    node.shared.channels.replay(ChannelMessage { channel, payload }, has_missed);
-                }
-                _ => {}
+            }
+        });
+        if let Err(error) = read {
+            for open in queries.values_mut().filter(|open| open.position == after) {
+                open.result = Err(error);
             }
         }
-    });
-    if let Err(error) = read {
-        for open in queries.values_mut().filter(|open| open.position == after) {
-            open.result = Err(error);
-        }
     }
-    queries.extract_if(.., |_, open| open.advance(after, last)).collect()
 }
 
 /// Visits at least one entry after the index `after`.
-fn read_entries(node: &NodeContext, after: u64, visit: impl FnMut(&Record<'_>, bool)) -> Result<(), SearchError> {
+fn read_entries(node: &NodeContext, after: u64, visit: Visit<'_>) -> Result<(), SearchError> {
     let attached = node.attached.get().filter(|_| node.serving() > 0).ok_or(SearchError::Unavailable)?;
     let (answer, pinned) = bounded(1);
     send_control(
@@ -211,6 +247,8 @@ fn read_entries(node: &NodeContext, after: u64, visit: impl FnMut(&Record<'_>, b
         Control::PinEntries(EntriesRequest { after, answer }),
     );
     let pinned = pinned.recv_timeout(node.shared.limits.request_timeout).map_err(|_| SearchError::Unavailable)?;
+    // One thread of a node searches at a time, so only a large buffer takes a grant.
+    audit::extend(buffers::SMALL_BYTES);
     let read = pinned.ok_or(SearchError::Gap)?.read(visit);
     if let Err(error @ Error::Corrupt { .. }) = &read {
         (attached.values.on_damage)(error);

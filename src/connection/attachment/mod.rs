@@ -11,11 +11,13 @@
 //! | `frames`, `cursor` | the wire format; a connection's position |
 //! | `framing` | wraps replies in frames |
 //! | `registry` | closes the earlier attachments of a connection |
+//! | `resumption` | what a new attachment asks of the log, and answers from it |
 
 pub(crate) mod cursor;
 pub(crate) mod frames;
 pub(crate) mod framing;
 pub(crate) mod registry;
+pub(crate) mod resumption;
 
 use crate::connection::attachment::cursor::Cursor;
 use crate::connection::attachment::frames::{Checkpoint, Demand, FrameKind, Greeting, PAYLOAD_BYTES_MAX};
@@ -25,6 +27,7 @@ use crate::dispatch::pipeline::{Interrupt, Pipeline};
 use crate::dispatch::request::Request;
 use crate::dispatch::route::dispatch;
 use crate::executor::numbered::NumberedBatch;
+use crate::forward::log_search::FoundReplies;
 use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
 use crate::runtime::system::has_spare_files;
@@ -79,6 +82,12 @@ pub(crate) fn cover(node: &NodeContext, bytes: usize) -> Result<(), Closed> {
     step::cover(Claim::Request, bytes, node.shared.limits.longer_timeout()).map_err(|_| Closed)
 }
 
+/// Whether replies must not reach the client, because the next attachment has better ones.
+pub(crate) fn must_withhold(has_status: impl Fn(Status) -> bool, is_current: impl Fn() -> bool) -> bool {
+    let is_undecided = has_status(Status::NotLeader) || has_status(Status::Unknown);
+    is_undecided || (has_status(Status::Busy) && !is_current())
+}
+
 /// What the next checkpoint changes in the proxy's copy of the preamble.
 #[derive(Default)]
 pub(crate) struct PreambleChange {
@@ -98,8 +107,10 @@ pub(crate) struct Attachment {
     pub(crate) awaits_pushes: bool,
     /// For a subscriber: an index by which all its subscriptions had begun. No cursor may be older.
     pub(crate) subscribed_at: Option<u64>,
-    /// The floor, while replies from the log have yet to be sent. This leader may die too.
-    pub(crate) held_floor: Option<u64>,
+    /// The greeting's floor. Only a user has one.
+    pub(crate) floor: Option<u64>,
+    /// The replies from the log that have yet to be sent. Never empty.
+    found: Option<FoundReplies>,
     /// Whether the proxy has confirmed all replies so far, and the client's login.
     may_write: bool,
     has_advanced: bool,
@@ -114,12 +125,13 @@ impl Attachment {
         Attachment {
             framing,
             first_id: RequestId::first_of_attachment(source, greeting.attachment),
+            floor: greeting.floor.filter(|_| cursor.is_user),
             cursor,
             consumed: 0,
             preamble: PreambleChange::default(),
             awaits_pushes: false,
             subscribed_at: None,
-            held_floor: None,
+            found: None,
             may_write: false,
             has_advanced: false,
             checkpointed_at: None,
@@ -148,8 +160,20 @@ impl Attachment {
         self.has_advanced = true;
     }
 
-    fn next_id(&self) -> RequestId {
+    pub(crate) fn next_id(&self) -> RequestId {
         RequestId { number: self.first_id.number + self.cursor.answered, ..self.first_id }
+    }
+
+    /// Numbers requests as the next commands.
+    pub(crate) fn number(&self, requests: &[Request<'_>]) -> Arc<NumberedBatch> {
+        let first = self.next_id();
+        let through_last_write = requests.iter().rposition(Request::writes).map_or(0, |last| last + 1);
+        let is_no_read = |request: &Request<'_>| request.writes() || request.done().is_some();
+        let batch = NumberedBatch::new(first, requests[..through_last_write].iter().map(is_no_read));
+        if !self.may_write {
+            batch.request(first.number - 1).note_unrecorded();
+        }
+        batch
     }
 
     /// Dispatches requests as the next commands, until one is returned, and counts the dispatched ones. A request that
@@ -161,15 +185,8 @@ impl Attachment {
         principal: &Arc<Principal>,
     ) -> Result<usize, Closed> {
         let _step = Step::begin();
-        let first = self.next_id();
-        let through_last_write = requests.iter().rposition(Request::writes).map_or(0, |last| last + 1);
-        let is_no_read = |request: &Request<'_>| request.writes() || request.done().is_some();
-        let batch = NumberedBatch::new(first, requests[..through_last_write].iter().map(is_no_read));
-        if !self.may_write {
-            batch.request(first.number - 1).note_unrecorded();
-        }
-        pipeline.number = first.number;
-        pipeline.numbered = Some(batch);
+        pipeline.number = self.next_id().number;
+        pipeline.numbered = Some(self.number(requests));
         pipeline.replies.with(|slots| slots.forget_statuses());
         let mut count = 0;
         while let Some(request) = requests.get(count) {
@@ -205,12 +222,14 @@ impl Attachment {
         if answered == 0 || last.status == Status::Unknown { Err(Closed) } else { Ok(last) }
     }
 
-    /// Fails if a reply since the last submission must not reach the client, because the next attachment has a better one.
+    /// Fails if a reply since the last submission must be withheld.
     pub(crate) fn check_replies(&self, pipeline: &Pipeline) -> Result<(), Closed> {
         let statuses = pipeline.replies.with(|slots| slots.statuses());
-        let is_undecided = statuses.contains(Status::NotLeader) || statuses.contains(Status::Unknown);
-        let is_outdated = statuses.contains(Status::Busy) && !self.framing.is_current();
-        if is_undecided || is_outdated { Err(Closed) } else { Ok(()) }
+        if must_withhold(|status| statuses.contains(status), || self.framing.is_current()) {
+            Err(Closed)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether a client that waits needs a checkpoint now.
@@ -273,6 +292,22 @@ impl Attachment {
         Ok(())
     }
 
+    /// Returns the progress since the last checkpoint.
+    pub(crate) fn take_checkpoint<'a>(&mut self, applied: u64, demand: Demand, cursor: &'a [u8]) -> Checkpoint<'a> {
+        // This leader may die too, before the proxy has the replies from the log.
+        let held_floor = self.floor.filter(|_| self.found.is_some());
+        Checkpoint {
+            consumed: std::mem::take(&mut self.consumed) as u64,
+            floor: held_floor.unwrap_or(applied),
+            demand,
+            is_settled: held_floor.is_none() && matches!(demand, Demand::Batch | Demand::SmallBatch),
+            has_advanced: std::mem::take(&mut self.has_advanced),
+            awaits_pushes: self.awaits_pushes,
+            replaces_preamble: false,
+            cursor,
+        }
+    }
+
     /// Sends a checkpoint after all replies so far. No request may be in flight.
     pub(crate) fn send_checkpoint(&mut self, pipeline: &mut Pipeline, demand: Demand) -> Result<(), Closed> {
         self.release_pushes(pipeline)?;
@@ -282,16 +317,9 @@ impl Attachment {
         if !preamble.records.is_empty() {
             cover(&pipeline.node, 2 * preamble.records.len())?;
         }
-        let checkpoint = Checkpoint {
-            consumed: std::mem::take(&mut self.consumed) as u64,
-            floor: self.held_floor.unwrap_or(applied),
-            demand,
-            is_settled: self.held_floor.is_none() && matches!(demand, Demand::Batch | Demand::SmallBatch),
-            has_advanced: std::mem::take(&mut self.has_advanced),
-            awaits_pushes: self.awaits_pushes,
-            replaces_preamble: preamble.replaces_all,
-            cursor: &self.cursor.encode(),
-        };
+        let cursor = self.cursor.encode();
+        let checkpoint =
+            Checkpoint { replaces_preamble: preamble.replaces_all, ..self.take_checkpoint(applied, demand, &cursor) };
         self.checkpointed_at = Some(Instant::now());
         self.send_frames(pipeline, |out| {
             for part in preamble.records.chunks(PAYLOAD_BYTES_MAX) {

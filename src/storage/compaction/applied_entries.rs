@@ -38,12 +38,13 @@ impl Log {
 impl AppliedEntries {
     /// Verifies the entries, and calls `visit` with each and with whether it took effect.
     pub(crate) fn read(self, mut visit: impl FnMut(&Record<'_>, bool)) -> Result<()> {
-        let mut records = Vec::new();
+        let mut effects = self.effects.into_iter();
         for slice in &self.slices {
+            let mut records = Vec::new();
             slice.write_to(&mut records)?;
-        }
-        for (bytes, took_effect) in record::split(&records).zip(self.effects) {
-            visit(&record::view(bytes).0, took_effect);
+            for (bytes, took_effect) in record::split(&records).zip(&mut effects) {
+                visit(&record::view(bytes).0, took_effect);
+            }
         }
         Ok(())
     }

@@ -14,10 +14,10 @@ mod connection;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod link;
-mod resumable;
+pub(crate) mod resumable;
 mod shared;
 mod status_links;
-mod view;
+pub(crate) mod view;
 
 use self::shared::{Application, Proxy, Settings};
 use crate::admin::http;

@@ -10,7 +10,7 @@ use crate::storage::files::fields::Malformed;
 use crate::storage::files::origin::ATTACHMENTS_MAX;
 
 /// More output than this streams through without a checkpoint. So much may also wait for the application.
-pub(super) const HELD_BYTES_MAX: usize = 4 << 20;
+pub(crate) const HELD_BYTES_MAX: usize = 4 << 20;
 /// So much input is read ahead while the application reads its replies.
 const READ_AHEAD_BYTES: usize = 2 * PAYLOAD_BYTES_MAX;
 /// A request may be what crashes the leaders.
@@ -18,7 +18,7 @@ const LEADERS_MAX: usize = 3;
 
 /// Why a connection ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Close {
+pub(crate) enum Close {
     /// The application has hung up, or has sent QUIT.
     Application,
     /// The leader gives this reason.
@@ -35,7 +35,7 @@ pub(super) enum Close {
 
 impl Close {
     /// All reasons in the metrics.
-    pub(super) const LABELS: [&str; 10] = [
+    pub(crate) const LABELS: [&str; 10] = [
         "application",
         "leader",
         "no_leader",
@@ -49,7 +49,7 @@ impl Close {
     ];
 
     /// Returns the reason for the metrics, and for the log.
-    pub(super) fn label_and_text(&self) -> (&'static str, &str) {
+    pub(crate) fn label_and_text(&self) -> (&'static str, &str) {
         match self {
             Close::Application => ("application", "the application has ended it"),
             Close::Leader(reason) => ("leader", reason),
@@ -97,15 +97,15 @@ struct AttachmentState {
 }
 
 #[derive(Default)]
-pub(super) struct Resumable {
+pub(crate) struct Resumable {
     secret: u128,
     attachments: u32,
     attachment: AttachmentState,
     /// The application's requests from the cursor on.
-    pub(super) input: ByteQueue,
+    pub(crate) input: ByteQueue,
     /// How much of the input any leader has got.
     sent_to_any: usize,
-    pub(super) has_hung_up: bool,
+    pub(crate) has_hung_up: bool,
     /// The application may have the first `released` bytes. The others wait for a checkpoint.
     output: ByteQueue,
     released: usize,
@@ -126,63 +126,63 @@ pub(super) struct Resumable {
 }
 
 impl Resumable {
-    pub(super) fn new(secret: u128) -> Resumable {
+    pub(crate) fn new(secret: u128) -> Resumable {
         Resumable { secret, ..Resumable::default() }
     }
 
     /// An idle connection costs a new leader nothing.
-    pub(super) fn needs_attachment(&self) -> bool {
+    pub(crate) fn needs_attachment(&self) -> bool {
         self.awaits_pushes || !self.input.is_empty()
     }
 
-    pub(super) fn floor(&self) -> u64 {
+    pub(crate) fn floor(&self) -> u64 {
         self.floor
     }
 
-    pub(super) fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.is_paused
     }
 
-    pub(super) fn is_welcome(&self) -> bool {
+    pub(crate) fn is_welcome(&self) -> bool {
         self.attachment.is_welcome
     }
 
     /// Whether a leader has taken the connection on.
-    pub(super) fn is_attached(&self) -> bool {
+    pub(crate) fn is_attached(&self) -> bool {
         self.attachment.has_checkpoint
     }
 
     /// An application that does not read may still be writing its pipeline, and both sides would hang.
-    pub(super) fn takes_input(&self) -> bool {
+    pub(crate) fn takes_input(&self) -> bool {
         !self.has_hung_up && (self.released > 0 || self.input.len() - self.attachment.sent < READ_AHEAD_BYTES)
     }
 
     /// A subscriber may go on subscribing long before it reads.
-    pub(super) fn takes_frames(&self) -> bool {
+    pub(crate) fn takes_frames(&self) -> bool {
         self.awaits_pushes || self.released < HELD_BYTES_MAX
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.input.memory() + self.output.memory() + self.preamble.len() + self.attachment.preamble_change.len()
     }
 
     /// Returns the output that the application may have.
-    pub(super) fn released(&self) -> &[u8] {
+    pub(crate) fn released(&self) -> &[u8] {
         &self.output.bytes()[..self.released]
     }
 
-    pub(super) fn note_delivered(&mut self, count: usize) {
+    pub(crate) fn note_delivered(&mut self, count: usize) {
         self.output.consume(count);
         self.released -= count;
     }
 
     /// Precedes an attachment. A leader that has only lost its role does not count against the connection.
-    pub(super) fn forget_surviving_leaders(&mut self, view: &ClusterView) {
+    pub(crate) fn forget_surviving_leaders(&mut self, view: &ClusterView) {
         self.tried_terms.retain(|term| view.may_have_crashed(*term));
     }
 
     /// Begins an attachment. Like the other methods with `out`, it appends what the leader must get.
-    pub(super) fn attach(&mut self, cluster: u128, term: u64, proxy: &str, out: &mut Vec<u8>) -> Result<(), Close> {
+    pub(crate) fn attach(&mut self, cluster: u128, term: u64, proxy: &str, out: &mut Vec<u8>) -> Result<(), Close> {
         if self.attachments == ATTACHMENTS_MAX {
             return Err(Close::Protocol("it has used up its attachment numbers".to_owned()));
         }
@@ -205,13 +205,13 @@ impl Resumable {
         Ok(())
     }
 
-    pub(super) fn note_lost_leader(&mut self) {
+    pub(crate) fn note_lost_leader(&mut self) {
         self.has_lost_leader = self.needs_attachment();
         self.is_paused = self.has_lost_leader;
     }
 
     /// Goes back to the last checkpoint, because the attachment has broken or cannot be made.
-    pub(super) fn detach(&mut self) -> Result<(), Close> {
+    pub(crate) fn detach(&mut self) -> Result<(), Close> {
         if self.is_welcome() {
             self.note_lost_leader();
         }
@@ -222,7 +222,7 @@ impl Resumable {
     }
 
     /// Passes on what the application has done. `committed` is an index that a leader has reported.
-    pub(super) fn pass_input(&mut self, committed: u64, out: &mut Vec<u8>) -> Result<(), Close> {
+    pub(crate) fn pass_input(&mut self, committed: u64, out: &mut Vec<u8>) -> Result<(), Close> {
         let AttachmentState { term, sent, batch_bytes, .. } = self.attachment;
         if self.has_hung_up {
             let is_answered = sent == self.input.len() && (batch_bytes > 0 || !self.is_attached());
@@ -259,7 +259,7 @@ impl Resumable {
     }
 
     /// Handles a frame of the leader.
-    pub(super) fn receive(&mut self, kind: FrameKind, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Close> {
+    pub(crate) fn receive(&mut self, kind: FrameKind, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Close> {
         match kind {
             FrameKind::Output => {
                 self.output.tail().extend_from_slice(payload);

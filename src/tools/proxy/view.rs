@@ -10,21 +10,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// A node that has sent no report for this long counts as unreachable.
-pub(super) const SILENCE_MAX: Duration = CHECKPOINT_INTERVAL.saturating_mul(3);
+pub(crate) const SILENCE_MAX: Duration = CHECKPOINT_INTERVAL.saturating_mul(3);
 /// The view forgets older leaders that have died.
 const SUSPECTS_MAX: usize = 64;
 
 /// An address at which a node has answered. Behind a load balancer, the next connection may reach another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NodeAddress {
+pub(crate) struct NodeAddress {
     /// `host:port`. The node's certificate must name the host.
-    pub(super) name: String,
-    pub(super) resolved: SocketAddr,
+    pub(crate) name: String,
+    pub(crate) resolved: SocketAddr,
 }
 
 /// Where connections go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Target {
+pub(crate) enum Target {
     /// Connections wait.
     #[default]
     Unknown,
@@ -37,29 +37,29 @@ pub(super) enum Target {
 
 /// What the threads of the connections act on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Route {
-    pub(super) target: Target,
-    pub(super) cluster: Option<u128>,
+pub(crate) struct Route {
+    pub(crate) target: Target,
+    pub(crate) cluster: Option<u128>,
     /// The latest term in which a leader has served.
-    pub(super) term: u64,
+    pub(crate) term: u64,
     /// Counts the outages. No connection survives one, since the cluster may have been restored.
-    pub(super) outages: u64,
+    pub(crate) outages: u64,
 }
 
 /// What the connections learn from their checkpoints, and note without a lock.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// The highest index in a leader's report or checkpoint.
-    pub(super) committed: AtomicU64,
+    pub(crate) committed: AtomicU64,
     /// Whether an attachment has had a frame since the last tick. A full leader may evict the status link.
-    pub(super) is_served: AtomicBool,
+    pub(crate) is_served: AtomicBool,
 }
 
-pub(super) struct ClusterView {
-    pub(super) route: Route,
+pub(crate) struct ClusterView {
+    pub(crate) route: Route,
     /// An outage replaces it, so that old connections cannot affect another cluster.
-    pub(super) progress: Arc<Progress>,
-    pub(super) members: BTreeMap<NodeId, String>,
+    pub(crate) progress: Arc<Progress>,
+    pub(crate) members: BTreeMap<NodeId, String>,
     /// The node of the target, unless that node is too old to tell.
     target_node: Option<NodeId>,
     target_seen: Instant,
@@ -71,7 +71,7 @@ pub(super) struct ClusterView {
 }
 
 impl ClusterView {
-    pub(super) fn new(now: Instant) -> ClusterView {
+    pub(crate) fn new(now: Instant) -> ClusterView {
         ClusterView {
             route: Route::default(),
             progress: Arc::default(),
@@ -84,23 +84,23 @@ impl ClusterView {
         }
     }
 
-    pub(super) fn has_target(&self) -> bool {
+    pub(crate) fn has_target(&self) -> bool {
         matches!(self.route.target, Target::Leader(_) | Target::Plain(_))
     }
 
     /// Whether a node without a status link may be the leader.
-    pub(super) fn is_searching(&self) -> bool {
+    pub(crate) fn is_searching(&self) -> bool {
         !matches!(self.route.target, Target::Leader(_)) || self.latest_term > self.route.term
     }
 
     /// False if the leader's process has outlived `term`, as after a handover, a pause or a partition.
-    pub(super) fn may_have_crashed(&self, term: u64) -> bool {
+    pub(crate) fn may_have_crashed(&self, term: u64) -> bool {
         self.suspects.contains_key(&term)
     }
 
     /// Takes a report. Only a node that was reached `by_endpoint` may name the cluster: the address of a former member
     /// may belong to anyone by now.
-    pub(super) fn learn(&mut self, report: &Report, address: &NodeAddress, by_endpoint: bool, now: Instant) {
+    pub(crate) fn learn(&mut self, report: &Report, address: &NodeAddress, by_endpoint: bool, now: Instant) {
         if self.route.cluster != Some(report.cluster) {
             let may_switch = self.route.cluster.is_none() || self.route.target == Target::Outage;
             if !may_switch || !by_endpoint {
@@ -158,7 +158,7 @@ impl ClusterView {
     }
 
     /// Notes an endpoint whose release has no status links. A newer node knows better who leads.
-    pub(super) fn learn_of_old_node(&mut self, address: &NodeAddress, now: Instant) {
+    pub(crate) fn learn_of_old_node(&mut self, address: &NodeAddress, now: Instant) {
         let has_reports = self.last_report.is_some_and(|time| now < time + SILENCE_MAX);
         let has_other_target =
             self.has_target() && !matches!(&self.route.target, Target::Plain(known) if known.name == address.name);
@@ -170,13 +170,13 @@ impl ClusterView {
     }
 
     /// Notes that a node no longer serves, or that its status link has ended.
-    pub(super) fn lose(&mut self, node: NodeId) {
+    pub(crate) fn lose(&mut self, node: NodeId) {
         if self.has_target() && self.target_node == Some(node) {
             self.route.target = Target::Unknown;
         }
     }
 
-    pub(super) fn tick(&mut self, now: Instant, patience: Duration) {
+    pub(crate) fn tick(&mut self, now: Instant, patience: Duration) {
         let is_served = self.progress.is_served.swap(false, Relaxed);
         if is_served && self.route.target == Target::Unknown {
             self.target_seen = now;

@@ -4,13 +4,14 @@
 //! their commands. Only a user causes a fence or a search, and only the connection's secret leads to its replies.
 
 use crate::connection::attachment::frames::{FrameKind, Greeting};
+use crate::connection::attachment::resumption::GAP;
 use crate::connection::attachment::{Exit, cover};
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Context;
 use crate::connection::proxy_input::ProxyInput;
 use crate::dispatch::blocking::Blocking;
-use crate::forward::log_search::{FoundReplies, Query, SearchError};
+use crate::forward::log_search::SearchError;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::check_key;
 use crate::keyspace::multi::WatchedKey;
@@ -37,15 +38,12 @@ const TIED_TO_NODE: Exit =
     Exit::End("no other node can continue MONITOR, tracking with REDIRECT, or an XREAD of so many streams");
 const UNLOGGED_MESSAGES: Exit =
     Exit::End("messages may be lost, because keyspace events or pubsub-replication no bypass the log");
-const GAP: Exit =
-    Exit::End("the leader's log lacks the entries that the connection has missed; raise --retain-log-bytes");
 
 /// A preamble may name so many subscriptions that the client has ended, and may no longer have.
 const DENIED_NAMES_MAX: usize = 64;
 
 pub(super) struct Resumed {
     pub(super) preamble: Preamble,
-    pub(super) found: Option<FoundReplies>,
     /// A PUBLISH within so many bytes of the input may have run without an entry.
     pub(super) doubtful_bytes: usize,
 }
@@ -67,10 +65,7 @@ pub(super) fn run(
     if cursor.is_tied_to_node {
         return Err(TIED_TO_NODE);
     }
-    let floor = greeting.floor.filter(|_| cursor.is_user);
-    if cursor.delivered.max(floor.unwrap_or(0)) > values.store.applied() {
-        return Err(GAP);
-    }
+    client.attached().0.check_position(values.store.applied())?;
     let start = StreamPosition { path: node.message_path(), index: cursor.delivered };
     let restorer = Restorer {
         state,
@@ -85,7 +80,7 @@ pub(super) fn run(
     if cursor.is_user && !is_user(client) {
         return Err(DENIED);
     }
-    if floor.is_some() && greeting.last_term == greeting.term {
+    if client.attached().0.needs_fence(greeting) {
         commit_fence(client, greeting.term)?;
     }
 
@@ -98,29 +93,19 @@ pub(super) fn run(
         }
     };
     let path = node.message_path();
-    if floor.is_some_and(|floor| path.is_logged && path.has_switched_after(floor)) {
+    let (attachment, pipeline) = client.attached();
+    if attachment.floor.is_some_and(|floor| path.is_logged && path.has_switched_after(floor)) {
         return Err(UNLOGGED_MESSAGES);
     }
-    let (attachment, pipeline) = client.attached();
-    let query = Query {
-        source: attachment.first_id.source,
-        first_command: cursor.answered,
-        floor,
-        last_term: greeting.last_term,
-        connection: pipeline.replies.id(),
-        delivered: state.is_subscribed().then_some(cursor.delivered),
-        through,
-    };
-    let found = match state.node.log_search.find(&node, query) {
-        Ok(found) => Some(found).filter(|found| !found.fates.is_empty()),
+    match state.node.log_search.find(&node, attachment.query(greeting, pipeline.replies.id(), through)) {
+        Ok(found) => attachment.note_found(found),
         Err(SearchError::Gap) if attachment.framing.is_current() => return Err(GAP),
         Err(_) => return Err(Exit::Detach),
-    };
-    attachment.held_floor = floor.filter(|_| found.is_some());
+    }
     if let Some(tracking) = &state.tracking {
         tracking.flush();
     }
-    Ok(Resumed { preamble, found, doubtful_bytes: if path.is_logged { 0 } else { greeting.resent_bytes as usize } })
+    Ok(Resumed { preamble, doubtful_bytes: if path.is_logged { 0 } else { greeting.resent_bytes as usize } })
 }
 
 /// Afterwards, this node has applied every entry that will ever hold a request of an earlier attachment.

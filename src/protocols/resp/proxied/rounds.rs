@@ -3,6 +3,7 @@
 //! the round is answered and no MULTI is open. The next leader decodes that input again, and so gets the same state.
 
 use crate::connection::attachment::frames::{Demand, FrameKind};
+use crate::connection::attachment::resumption::{DISAGREEMENT, reply_from_log};
 use crate::connection::attachment::{Attachment, Exit, cover};
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
@@ -10,10 +11,8 @@ use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
 use crate::connection::proxy_input::ProxyInput;
 use crate::connection::receive::{Pause, make_room_for_request};
 use crate::dispatch::request::{Action, Request};
-use crate::forward::batch::answer_by_fate;
-use crate::forward::log_search::FoundReplies;
 use crate::forward::outcomes::Fate;
-use crate::keyspace::command::flags::{BLIND, PUBLISH};
+use crate::keyspace::command::flags::PUBLISH;
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::proxied::preamble::Preamble;
 use crate::protocols::resp::proxied::resume::{DENIED, Resumed, is_user};
@@ -22,7 +21,6 @@ use crate::runtime::grants::step::Step;
 use crate::service::activity::proxies::ProxyClient;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
-use crate::service::replies::format::{Encoded, StatusSet};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::slots::ReplySlot;
 use crate::storage::files::origin::COMMANDS_MAX;
@@ -30,10 +28,7 @@ use apexkv_client::protocol::Status;
 use std::convert::Infallible;
 use std::time::Instant;
 
-const DISAGREEMENT: Exit =
-    Exit::End("this leader refuses a command that an earlier one has accepted; give all nodes the same limits");
 const TOO_MANY_COMMANDS: Exit = Exit::End("the connection has used up its request numbers");
-const OVERTAKEN: &str = "the previous leader had no capacity for the request; nothing was done; try again";
 
 /// A Redis connection, with access to its state.
 pub(in crate::protocols::resp) trait RespProtocol: Protocol {
@@ -52,8 +47,6 @@ pub(super) struct ProxiedClient<'a, 'w> {
     client: &'a mut ConnectedClient,
     frames: ProxyInput<'w>,
     preamble: Preamble,
-    /// Never empty.
-    found: Option<FoundReplies>,
     /// See [`Resumed::doubtful_bytes`].
     doubtful_bytes: usize,
     /// The number of the next command to decode.
@@ -73,14 +66,13 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         proxy: &str,
     ) -> Self {
         let listing = ProxyClient::new(&client.node().shared.proxies, proxy);
-        let Resumed { preamble, found, doubtful_bytes } = resumed;
+        let Resumed { preamble, doubtful_bytes } = resumed;
         let next = client.attached().0.cursor.first;
         ProxiedClient {
             protocol,
             client,
             frames,
             preamble,
-            found,
             doubtful_bytes,
             next,
             kept_bytes: 0,
@@ -110,7 +102,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             self.protocol.after_requests(self.client)?;
             match &pause {
                 Pause::Local => self.run_local(input)?,
-                Pause::Last(..) if self.found.is_some() => return Err(DISAGREEMENT),
+                Pause::Last(..) if self.attachment().answers_from_log() => return Err(DISAGREEMENT),
                 Pause::Last(format, reply) => {
                     self.client.reply(*format, reply.clone());
                     return Err(Exit::Quit);
@@ -126,11 +118,6 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
 
     fn is_aborted(&mut self) -> bool {
         self.protocol.state().transaction.queue.as_ref().is_some_and(|queue| queue.commands.is_none())
-    }
-
-    /// Whether the log names this command, or a later one.
-    fn is_final(&self, number: u64) -> bool {
-        self.found.as_ref().is_some_and(|found| found.fates.range(number..).next().is_some())
     }
 
     fn decode<'i>(&mut self, input: &'i [u8]) -> Result<Round<'i>, Exit> {
@@ -160,7 +147,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
                 }
                 Decoded::Last(format, reply, _) => return Ok(Round { pause: Pause::Last(format, reply), ..round }),
             };
-            let is_final = self.is_final(self.next);
+            let is_final = self.client.attached().0.is_final(self.next);
             if request.has(PUBLISH) && bytes <= self.doubtful_bytes && !is_final && !is_answered {
                 let unknown = request.format.to_bytes(&Fault::new(FaultKind::Unknown, "").into());
                 request.action = Action::Done(Reply::Encoded(unknown));
@@ -229,9 +216,8 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
     fn answer(&mut self, mut requests: Vec<Request<'_>>, input: &ReceiveBuffer) -> Result<(), Exit> {
         self.protocol.before_requests(self.client);
         let mut done = 0;
-        // Nothing runs from before the last request in the log: a refused `SET k 1` must not follow `SET k 2`.
-        while done < requests.len() && self.found.is_some() {
-            let fate = self.take_fate();
+        while done < requests.len() && self.attachment().answers_from_log() {
+            let fate = self.attachment().take_fate();
             self.answer_from_log(&requests[done], fate)?;
             done += 1;
         }
@@ -274,29 +260,12 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         Ok(answered)
     }
 
-    /// Takes the fate of the first command without a reply, if the log names that command.
-    fn take_fate(&mut self) -> Option<Fate> {
-        let (attachment, _) = self.client.attached();
-        let fate = self.found.as_mut()?.fates.remove(&attachment.cursor.answered);
-        if self.found.take_if(|found| found.fates.is_empty()).is_some() {
-            attachment.held_floor = None;
-        }
-        fate
-    }
-
     fn answer_from_log(&mut self, request: &Request<'_>, fate: Option<Fate>) -> Result<(), Exit> {
         let (attachment, pipeline) = self.client.attached();
         let _step = Step::begin();
         let reply_bytes = if let Some(Fate::Replied { bytes, .. }) = &fate { bytes.len() } else { 0 };
         cover(&pipeline.node, reply_bytes.max(request.memory()))?;
-        let mut out = Encoded::default();
-        match fate {
-            Some(Fate::Applied(_)) if !request.has(BLIND) => return Err(DISAGREEMENT),
-            Some(fate) => answer_by_fate(request, fate, &pipeline.node.shared, pipeline.node.level(), &mut out),
-            None => request.answer(&Fault::overload(OVERTAKEN).into(), &mut out),
-        }
-        // Even UNKNOWN is final here.
-        out.statuses = StatusSet::default();
+        let out = reply_from_log(request, fate, &pipeline.node.shared, pipeline.node.level())?;
         pipeline.replies.push([ReplySlot::Ready(Box::new(out))], |_| ());
         pipeline.wait_for_client()?;
         attachment.note_answered(1);
@@ -320,8 +289,8 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             Some(LocalCommand::Reset) => self.preamble.note_reset(),
             _ => {}
         }
-        let fate = self.take_fate();
-        if self.found.is_some() {
+        let fate = self.attachment().take_fate();
+        if self.attachment().answers_from_log() {
             return Err(DISAGREEMENT);
         }
         let is_blocking = matches!(self.protocol.state().local, Some(LocalCommand::Block(_)));
@@ -395,7 +364,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
     }
 
     fn demand(&mut self, demand: Demand) -> Result<(), Exit> {
-        let is_user = is_user(self.client) || self.found.is_some();
+        let is_user = is_user(self.client) || self.attachment().answers_from_log();
         let (attachment, pipeline) = self.client.attached();
         attachment.cursor.is_user = is_user;
         if is_user {
