@@ -95,6 +95,7 @@ const ADDED: &[(&str, &str)] = &[
     ("redelivered", "popped items were pushed back, because their replies may have been lost"),
     ("redelivery_dropped", "a popped item was not pushed back, because its list has expired or has another type"),
     ("redelivery_failed", "a popped item could not be pushed back yet"),
+    ("redelivery_skipped", "pop-redelivery is on, but does not apply to a pop through a proxy"),
     ("relay_failed", "this node cannot reach the client port of a leader that runs 0.1.0"),
     ("request_banned", "another node has reported the request that crashed it"),
     ("request_refused", "a request was refused, because the same request crashed another node"),

@@ -25,6 +25,7 @@ use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::revocation::RevocationCheck;
 use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
+use crate::runtime::notices::Throttle;
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
 use crate::service::limits::READ_STEP_BYTES;
@@ -43,6 +44,8 @@ use std::time::{Duration, Instant};
 
 const LAGGING: &str =
     "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
+
+static SKIPPED_REDELIVERY: Throttle = Throttle::new(Duration::from_secs(24 * 3_600));
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
@@ -221,7 +224,16 @@ impl<'a> Attempts<'a> {
         }
         let Call { command, args } = &self.call.call;
         let values = self.client.node().attached.get().map(|attached| &attached.values);
-        let redelivers = self.may_redeliver() && POP_REDELIVERY.applied(values, &self.client.node().shared) == "yes";
+        let is_wanted =
+            receipts::covers(command) && POP_REDELIVERY.applied(values, &self.client.node().shared) == "yes";
+        let redelivers = is_wanted && self.may_redeliver();
+        if is_wanted && !redelivers && SKIPPED_REDELIVERY.allow().is_some() {
+            log::warn!(
+                target: "redelivery_skipped",
+                "pop-redelivery does not apply to pops through `apexkv proxy`: a node's failure loses none of their \
+                 items, but the end of a proxy or its connection may; turn the setting off once all workers use a proxy"
+            );
+        }
         let database = args.database;
         let receipt = redelivers.then(|| receipts::new_id(database));
         match self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, receipt, ticket)? {
