@@ -10,6 +10,7 @@
 //! | `tied_clocks` | seeds in which wrong clocks and absent nodes leave no agreed time |
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
+//! | `proxied` | seeds in which connections behind a proxy resume through failovers in a row |
 //! | `images` | seeds in which all disks return to images from different moments |
 //! | `counts`, `report` | statistics, and how they are printed |
 
@@ -18,6 +19,7 @@ mod clones;
 pub(crate) mod counts;
 mod failovers;
 mod images;
+mod proxied;
 pub(crate) mod report;
 mod scans;
 pub(crate) mod schedules;

@@ -379,7 +379,7 @@ impl World {
             PIPELINES => return self.answer_pipelined_write(node, reply.slot, &reply.outcome),
             READ_POINTS => return self.confirm_read_point(reply.slot, &reply.outcome),
             PRODUCER => return self.answer_producer(reply.slot, &reply.outcome),
-            FENCES => return,
+            FENCES => return self.answer_fence(node, reply.slot, &reply.outcome),
             _ => {}
         }
         let number = (reply.client >> 32) as usize;

@@ -100,8 +100,7 @@ impl World {
             own.unanswered.iter().map(|command| request_of(*command, &own.keys, timeout_ms)).collect();
         let forwarded =
             link.map(|link| Forwarded { link, first: pipelines.outcomes.open(term, requests.len() as u64) });
-        let replies = vec![None; requests.len()];
-        self.sent_batches.push(SentBatch { term, requests, forwarded, run: None, replies, received: 0 });
+        self.sent_batches.push(SentBatch { forwarded, ..SentBatch::new(term, requests) });
         match link {
             Some(link) => self.send_on_link(link, leader, PipelineEvent::Run { batch }),
             None => self.run_pipeline(node, batch),

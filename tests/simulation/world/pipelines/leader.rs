@@ -77,7 +77,10 @@ impl World {
         let run = sent.run.get_or_insert_with(|| BatchRun {
             origin: self.frontend.origin(sent.term),
             deadline: Deadline::timeout_ms(now, sent.requests[0].timeout_ms),
-            numbered: first.map(|first| NumberedBatch::new(first, sent.requests.iter().map(Request::writes))),
+            numbered: match &sent.attached {
+                Some(attached) => Some(Arc::clone(&attached.numbered)),
+                None => first.map(|first| NumberedBatch::new(first, sent.requests.iter().map(Request::writes))),
+            },
             dispatched: 0,
             arrived: process.driver().last_tick_ms(),
         });
@@ -110,6 +113,12 @@ impl World {
         process.traffic.hold(permit, PIPELINES, slots.clone());
         if direct == 0 {
             return self.execute_part(node, batch, start..end);
+        }
+        if sent.attached.as_ref().is_some_and(|attached| self.random.per_mille(attached.refusals)) {
+            for slot in slots {
+                self.note_pipelined_reply(node, slot, &Fault::overload("no capacity").into());
+            }
+            return;
         }
         bind_term(&mut records, sent.term);
         let writes = ClientBatch::writes(PIPELINES, slots, records, timeout_ms(left), Permissions::Root);
@@ -147,10 +156,22 @@ impl World {
             return;
         }
         process.shared.fences.lock().raise(id);
+        self.submit_fence(node, term, id);
+    }
+
+    pub(super) fn submit_fence(&mut self, node: usize, term: u64, id: RequestId) -> Slot {
+        let process = self.members[node].running_mut();
         process.coordination.last += 1;
         let slot = process.coordination.last;
         let fence = ClientBatch::writes(FENCES, [slot], fence_record(id, term), FENCE_TIMEOUT_MS, Permissions::Root);
         self.post(node, Event::Client(fence));
+        slot
+    }
+
+    pub(crate) fn answer_fence(&mut self, node: usize, slot: Slot, outcome: &Outcome) {
+        if let Some(process) = &mut self.members[node].process {
+            process.pipelines.fences.insert(slot, matches!(outcome, Outcome::Written { .. }));
+        }
     }
 
     /// Handles the Raft thread's outcome for a direct write.

@@ -9,16 +9,21 @@
 //! | `connection` | the client's node: sends a batch, learns its fate, and resends |
 //! | `links` | forwarding links that delay, fall silent and break |
 //! | `leader` | the node that runs a batch, or proposes a fence |
+//! | `proxied` | clients behind a proxy, whose batches the leader runs alike |
 
 pub(crate) mod commands;
 mod connection;
 mod leader;
 mod links;
+pub(crate) mod proxied;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use apexkv::dispatch::request::Request;
+use apexkv::executor::numbered::NumberedBatch;
 use apexkv::forward::outcomes::Outcomes;
+use apexkv::replica::event::Slot;
 use apexkv::storage::files::origin::RequestId;
 
 use crate::simulation::plan::Time;
@@ -60,6 +65,8 @@ pub(crate) struct SentBatch {
     requests: Vec<Request<'static>>,
     /// `None` if it runs on its client's node.
     forwarded: Option<Forwarded>,
+    /// Set if it comes from a proxy.
+    attached: Option<Attached>,
     /// Set once it has arrived.
     run: Option<BatchRun>,
     /// The replies that the leader has made.
@@ -74,9 +81,22 @@ struct Forwarded {
     first: RequestId,
 }
 
+struct Attached {
+    first: RequestId,
+    numbered: Arc<NumberedBatch>,
+    /// The chance that the leader has no capacity for direct writes, per mille.
+    refusals: u64,
+}
+
 impl SentBatch {
+    fn new(term: u64, requests: Vec<Request<'static>>) -> SentBatch {
+        let replies = vec![None; requests.len()];
+        SentBatch { term, requests, forwarded: None, attached: None, run: None, replies, received: 0 }
+    }
+
     fn id(&self, at: usize) -> Option<RequestId> {
-        self.forwarded.map(|Forwarded { first, .. }| RequestId { number: first.number + at as u64, ..first })
+        let first = self.forwarded.map(|sent| sent.first).or(self.attached.as_ref().map(|sent| sent.first));
+        first.map(|first| RequestId { number: first.number + at as u64, ..first })
     }
 }
 
@@ -85,11 +105,18 @@ pub(crate) struct NodePipelines {
     pub(crate) outcomes: Outcomes,
     connections: Vec<PipelineConnection>,
     links: BTreeMap<usize, ForwardLink>,
+    /// For each fence that has its outcome, whether it was applied.
+    fences: BTreeMap<Slot, bool>,
 }
 
 impl NodePipelines {
     pub(crate) fn new(source: u64) -> NodePipelines {
-        NodePipelines { outcomes: Outcomes::new(source), connections: Vec::new(), links: BTreeMap::new() }
+        NodePipelines {
+            outcomes: Outcomes::new(source),
+            connections: Vec::new(),
+            links: BTreeMap::new(),
+            fences: BTreeMap::new(),
+        }
     }
 }
 
