@@ -188,12 +188,12 @@ doc: cargo
 package: cargo
 	$(CARGO) package --locked -p apexkv-client -p apexkv -p apexkv-chaos $(ARGS)
 
-# Upgrades from the commit $(1), whose feature level is $(2).
+# Upgrades from the commit $(1), whose feature level is $(2). $(3) names further tests.
 UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/releases) && \
-	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade upgraded -- --nocapture --test-threads 1
+	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade -- upgraded $(3) --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	$(call UPGRADE,$(RELEASED),4)
+	$(call UPGRADE,$(RELEASED),4,proxy::)
 	$(call UPGRADE,$(LEVEL_3_RELEASE),3)
 	$(call UPGRADE,$(LEVEL_2_RELEASE),2)
 	$(call UPGRADE,$(LEVEL_1_RELEASE),1)

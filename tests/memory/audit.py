@@ -3,6 +3,7 @@
 
 It fails if a call allocates beyond its grant, if a grant does not return, or if a command has no successful call.
 By default, each call goes to the leader in a heavy shape. The seed chooses further cases, in other shapes and forms, for a follower.
+It also chooses some Redis calls that go through a proxy.
 """
 
 import argparse
@@ -11,10 +12,11 @@ import random
 import re
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 
-from calls import Case, add_filters, cases_of, chosen_calls, commands_without_call
+from calls import ROLES, Case, add_filters, cases_of, chosen_calls, commands_without_call
 from limited import ALL_COMMANDS, LEDGER_METRICS, Nodes, add_program_flags
-from links import ERRORS
+from links import ERRORS, RedisLink, Request
 from processes import Failure, Timeout, run_main, scratch_in
 from shapes import SHAPES, Data
 
@@ -23,11 +25,13 @@ OVERDRAFTS = "memory_overdrafts_total"
 FLAGS = [*ALL_COMMANDS, "--request-timeout", "60s", "--segment-bytes", "16MiB"]
 LOG_SECONDS = 0.3
 FOLLOWER_SHARE = 0.35
+PROXY_SHARE = 0.05
 QUICK_SHAPES = ["inline", "inline+", "some", "few", "few+", "large", "large+", "names", "keys"]
 
 
 class Audit:
-    def __init__(self, nodes: Nodes) -> None:
+    def __init__(self, nodes: Nodes, proxy_port: int) -> None:
+        self.proxy_port = proxy_port
         self.nodes = nodes
         self.data = Data(nodes, SHAPES["tiny"])
         self.overdrafts = [0 for _ in NODES]
@@ -69,6 +73,15 @@ class Audit:
                 sizes = ", ".join(map(str, self.logged_sizes(node, count)[:5]))
                 self.fail(f"{what}: {count} overdrafts at the {self.nodes.status(node)['role']}, of {sizes or 'unknown'} bytes")
 
+    def send(self, case: Case, request: Request) -> None:
+        if case.role != "proxy":
+            self.nodes.ask(case.call.protocol, self.nodes.with_role(case.role), request)
+            return
+        with RedisLink(self.proxy_port, "") as link:
+            link.log_in()
+            link.begin(request)
+            link.finish(request)
+
     def run(self, case: Case) -> str:
         """Returns the outcome. A case that is not basic may be beyond a limit, and so may its fixtures."""
         outcome = "served"
@@ -78,7 +91,7 @@ class Audit:
             request = case.call.build(self.data, case.form)
             if self.nodes.own_calls != calls_before:
                 self.check(f"the fixtures for {case}", [self.nodes.last_leader])
-            self.nodes.ask(case.call.protocol, self.nodes.with_role(case.role), request)
+            self.send(case, request)
         except ERRORS as error:
             outcome = f"{error!s:.160}"
             if case.is_basic() or isinstance(error, TimeoutError):
@@ -98,6 +111,10 @@ def plan(options: argparse.Namespace) -> list[Case]:
         if chance.random() < FOLLOWER_SHARE:
             shape = "tiny" if call.heaviest == "tiny" else chance.choice(QUICK_SHAPES)
             cases.append(Case(call, shape, chance.choice(call.forms), "follower"))
+    if not options.role and not options.without_ledger:
+        share = 1 if options.all else PROXY_SHARE
+        cases += [replace(case, role="proxy") for case in cases if case.role == "leader" and chance.random() < share]
+    cases = [case for case in cases if case.role != "proxy" or case.call.protocol == "resp"]
     cases = [case for case in cases if chance.random() < options.share]
     # In this order, most fixtures serve many calls.
     return sorted(cases, key=lambda case: (case.shape, not case.call.is_plain_read))
@@ -106,7 +123,7 @@ def plan(options: argparse.Namespace) -> list[Case]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     add_program_flags(parser)
-    add_filters(parser)
+    add_filters(parser, (*ROLES, "proxy"))
     parser.add_argument("--verbose", action="store_true", help="print the outcome of each case")
     options = parser.parse_args()
     cases = plan(options)
@@ -117,7 +134,7 @@ def main() -> None:
         nodes = Nodes(scratch, options.new, ["export APEXKV_AUDIT_MEMORY=1" for _ in NODES], FLAGS)
         if not options.without_ledger:
             nodes.require_metrics([*LEDGER_METRICS, OVERDRAFTS])
-        audit = Audit(nodes)
+        audit = Audit(nodes, 0 if options.without_ledger else nodes.start_proxy(options.new))
         for name in commands_without_call(nodes):
             audit.fail(f"{name} has no call; add one to redis_calls.txt or calls.py in tests/memory")
         audit.check("the start")

@@ -342,13 +342,13 @@ def commands_without_call(nodes: Nodes) -> list[str]:
     return sorted(wanted - called)
 
 
-def add_filters(parser: argparse.ArgumentParser) -> None:
+def add_filters(parser: argparse.ArgumentParser, roles: tuple[str, ...] = ROLES) -> None:
     add = parser.add_argument
     add("--protocol", nargs="+", choices=list(LINKS), default=list(LINKS))
     add("--command", nargs="+", type=str.lower, metavar="NAME", help="such as hgetall, client, 'client list', range or /metrics")
     add("--shape", nargs="+", choices=list(SHAPES), help="send each call in each of these shapes")
     add("--form", nargs="+", choices=FORMS, help="send each call in each of these forms")
-    add("--role", nargs="+", choices=ROLES, help="send each call to each of these nodes")
+    add("--role", nargs="+", choices=roles, help="send each call to each of these nodes")
     add("--all", action="store_true", help="send each call in every way that the other flags allow")
     add("--share", type=float, default=1, metavar="FRACTION", help="run only this share of the cases, which the seed chooses")
     add("--seed", type=int, default=int(os.environ.get("APEXKV_SEED") or 1), help="default: APEXKV_SEED, or 1")

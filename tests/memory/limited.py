@@ -14,7 +14,7 @@ from pathlib import Path
 from confinement import LIMITED_FIELDS, confinement, default_parent
 from links import ERRORS, LINKS, SECRET, Link, Request
 from measuring import Object
-from processes import Failure, Scratch, output, scratch_in
+from processes import HOST, Failure, Scratch, output, scratch_in
 from resp import command
 from stores import ApexKV
 
@@ -44,6 +44,7 @@ class Nodes(ApexKV):
         # Counts the calls of `redis` and `etcd`.
         self.own_calls = 0
         self.last_leader = 0
+        self.status_links = 0
         launcher = scratch.folder / "apexkv"
         launcher.write_text(f'#!/bin/sh\neval "$PRELUDE" && exec {shlex.quote(str(programs.resolve() / "apexkv"))} "$@"\n')
         launcher.chmod(0o755)
@@ -56,6 +57,14 @@ class Nodes(ApexKV):
 
     def node_environment(self, node: int) -> dict[str, str]:
         return {"PRELUDE": self.preludes[node]}
+
+    def start_proxy(self, programs: Path) -> int:
+        """Returns the proxy's port."""
+        port = self.scratch.port()
+        proxy = self.scratch.start([programs / "apexkv", "proxy", "--endpoints", self.address(0), "--listen", f"{HOST}:{port}"])
+        self.scratch.wait_for("the proxy", lambda: all(text in proxy.log.read_text() for text in ("listens", "the leader of term")))
+        self.status_links += 1
+        return port
 
     def connect(self, protocol: str, node: int) -> Link:
         ports = {"grpc": self.etcd_ports, "json": self.etcd_ports, "sentinel": self.sentinel_ports, "admin": self.admin_ports}
@@ -122,7 +131,7 @@ class Nodes(ApexKV):
         while True:
             metrics = self.metrics(node)
             granted, waiters = metrics.get("memory_granted_bytes", 0), metrics.get("memory_waiters", 0)
-            clients = metrics["client_connections"]
+            clients = max(0, metrics["client_connections"] - self.status_links)
             if granted <= self.leaked_bytes[node] and not waiters and not clients:
                 self.leaked_bytes[node] = granted
                 return metrics

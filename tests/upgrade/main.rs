@@ -11,6 +11,7 @@ mod harness;
 mod level;
 mod load;
 mod nodes;
+mod proxy;
 mod pubsub;
 
 use harness::ledger::{self, Load};

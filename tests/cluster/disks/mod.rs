@@ -25,4 +25,4 @@ mod pipelines;
 mod releases;
 mod repair;
 mod snapshots;
-mod unpacked;
+pub(crate) mod unpacked;

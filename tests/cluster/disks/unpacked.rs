@@ -5,7 +5,7 @@ use crate::harness::Cluster;
 use std::os::unix::fs::DirBuilderExt;
 
 /// The nodes of a fixture, not started. They keep their ids, and listen on the ports of the test.
-pub(super) fn unpacked(name: &str, count: usize, id: fn(usize) -> String) -> Cluster {
+pub(crate) fn unpacked(name: &str, count: usize, id: fn(usize) -> String) -> Cluster {
     let mut cluster = Cluster::new(count);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     for (number, node) in (1..).zip(&mut cluster.nodes) {

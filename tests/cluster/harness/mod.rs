@@ -7,6 +7,7 @@
 //! | `other_user` | running the server as another user |
 //! | `permit` | a limit on concurrent clusters |
 //! | `proxy` | links between nodes that a test can partition or throttle |
+//! | `proxy_process` | a running `apexkv proxy` |
 //! | `ledger` | writers, and a check that their acknowledged writes survive |
 //! | `files` | corrupting and copying files |
 //! | `raw`, `redis` | minimal clients of the two protocols |
@@ -19,6 +20,7 @@ pub(crate) mod node;
 pub(crate) mod other_user;
 mod permit;
 pub(crate) mod proxy;
+pub(crate) mod proxy_process;
 pub(crate) mod raw;
 pub(crate) mod redis;
 pub(crate) mod small_disk;

@@ -1,7 +1,6 @@
 //! A connection gets the same output wherever its attachment breaks.
 
-use super::process::start;
-use super::tap::{BATCH, CHECKPOINT, GREETING, OUTPUT, Verdict};
+use super::tap::{BATCH, CHECKPOINT, GREETING, OUTPUT, Verdict, start};
 use crate::clients::blocking::{run_all, shown};
 use crate::comparison::replay::{Round, path_of};
 use crate::harness::redis::{Redis, Reply, assert_closed, sha_of};
@@ -97,14 +96,17 @@ fn dialogues_stay_the_same_when_the_attachment_breaks_at_every_frame_in_turn() {
     }
 }
 
-/// Each exchange breaks at one of its frames: batch, output, preamble or checkpoint. A thorough run tries them all.
+/// Each exchange breaks at one of its frames: batch, output, preamble or checkpoint. A thorough run tries them all,
+/// in all recordings.
 #[test]
 fn recordings_get_the_replies_of_redis_although_every_exchange_breaks() {
     const FRAMES: usize = 4;
     let (cluster, tap, proxy) = start(Cluster::new(1));
-    for name in
-        rounds(&["newer_mixed.txt"][..], &["newer_mixed.txt", "mixed.txt", "edges.txt", "keys.txt", "streams.txt"])
-    {
+    let folder = std::fs::read_dir(path_of("redis")).expect("the folder exists");
+    let all = folder.map(|file| file.expect("the folder is readable").path()).collect();
+    let chosen = std::env::var("APEXKV_RECORDING").ok().map(|name| vec![path_of("redis").join(name)]);
+    for path in chosen.unwrap_or(rounds(vec![path_of("redis/newer_mixed.txt")], all)) {
+        eprintln!("APEXKV_RECORDING={}", path.display());
         for mut exchange in 0..rounds(1, FRAMES) {
             run_all(&mut cluster.nodes[0].redis(), "FLUSHALL; FUNCTION FLUSH; SCRIPT FLUSH");
             let mut countdown = None;
@@ -118,7 +120,7 @@ fn recordings_get_the_replies_of_redis_although_every_exchange_breaks() {
                 }
                 verdict
             });
-            for round in Round::read_all(&path_of("redis").join(name)) {
+            for round in Round::read_all(&path) {
                 round.replay(&proxy.address, &proxy.address);
             }
         }

@@ -1,11 +1,11 @@
 //! Connections outlive leaders that die, freeze or stop.
 
 use super::breaks::SCRIPT;
-use super::process::{ProxyProcess, start};
-use super::tap::{GREETING, OUTPUT, Tap};
+use super::tap::{GREETING, OUTPUT, Tap, start};
 use crate::clients::blocking::{run_all, shown};
 use crate::comparison::faults::kill_leader;
 use crate::harness::node::STALL_VARIABLE;
+use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::{Reply, sha_of};
 use crate::harness::{Cluster, rounds};
 use apexkv_kit::wait_until;

@@ -1,15 +1,15 @@
 //! When a proxied connection is closed, and that a proxy adds no rights.
 
-use super::process::{ProxyProcess, start};
-use super::tap::{BATCH, CHECKPOINT, Frame, GREETING, OUTPUT, PREAMBLE, Verdict};
+use super::tap::{BATCH, CHECKPOINT, Frame, GREETING, OUTPUT, PREAMBLE, Verdict, start};
 use crate::clients::blocking::{run_all, shown};
 use crate::harness::Cluster;
-use crate::harness::redis::{Redis, Reply, assert_closed};
+use crate::harness::proxy_process::ProxyProcess;
+use crate::harness::redis::{Reply, assert_closed};
 use crate::harness::tool;
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_kit::redis::open_socket;
 use apexkv_kit::{TIMEOUT, wait_for, wait_until};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::process::Command;
@@ -128,11 +128,6 @@ fn an_attachment_shows_a_standalone_server_and_can_be_killed() {
 fn what_the_log_cannot_show_is_never_guessed() {
     let (cluster, tap, proxy) = start(Cluster::new(1));
     let mut direct = cluster.nodes[0].redis();
-    let lose_reply = |redis: &mut Redis, command: &str| {
-        let trap = tap.trap(|frame| frame.kind == OUTPUT);
-        redis.send(&[command]).expect("the proxy reads");
-        drop(trap.wait());
-    };
     let redirect = format!("CLIENT TRACKING ON REDIRECT {}", shown(&direct.run("CLIENT ID")));
     for (setting, command) in [
         ("PING", "MONITOR"),
@@ -143,11 +138,11 @@ fn what_the_log_cannot_show_is_never_guessed() {
         run_all(&mut direct, setting);
         let mut redis = proxy.redis();
         run_all(&mut redis, command);
-        lose_reply(&mut redis, "PING");
+        tap.lose_reply(&mut redis, "PING");
         assert_closed(redis);
     }
     let mut redis = proxy.redis();
-    lose_reply(&mut redis, "PUBLISH c x");
+    tap.lose_reply(&mut redis, "PUBLISH c x");
     assert!(redis.next_wire().starts_with("-UNKNOWN"));
     assert_eq!(redis.run("PUBLISH d x"), Reply::Number(0));
 
@@ -249,7 +244,7 @@ fn after_a_long_outage_the_proxy_serves_a_new_cluster_and_stops_last() {
     let mut redis = proxy.redis();
     assert_eq!(redis.wire("INCR n"), ":1");
 
-    kill_process(Pid::from_child(&proxy.child), Signal::TERM).expect("the proxy runs");
+    proxy.signal(Signal::TERM);
     wait_until("the proxy has the signal", || proxy.log().contains("stopping"));
     assert_eq!(redis.wire("INCR n"), ":2");
     drop(redis);

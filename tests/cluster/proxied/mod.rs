@@ -2,13 +2,14 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `process`, `tap` | a running proxy; a relay before the nodes that breaks attachments at chosen frames |
+//! | `tap` | a relay before the nodes that breaks attachments at chosen frames |
 //! | `breaks` | the output stays the same wherever an attachment breaks |
 //! | `failovers` | leaders that die, freeze or stop |
+//! | `ailments` | leaders that crash on a request, refuse writes, drain, or are too old; a new CA |
 //! | `limits` | when a connection is closed; logins and rights |
 
+mod ailments;
 mod breaks;
 mod failovers;
 mod limits;
-mod process;
 mod tap;

@@ -1,6 +1,9 @@
 //! A relay between a proxy and the nodes, which shows the frames of attachments to a rule.
 
 use crate::comparison::client::listen;
+use crate::harness::proxy_process::ProxyProcess;
+use crate::harness::redis::Redis;
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS};
 use apexkv_kit::TIMEOUT;
 use parking_lot::Mutex;
 use std::io::{self, Read, Write};
@@ -97,6 +100,15 @@ impl Tap {
         Trap(receiver)
     }
 
+    /// Sends a command, and breaks the attachment in place of the reply.
+    #[track_caller]
+    pub(super) fn lose_reply<'a>(&self, redis: &'a mut Redis, command: &str) -> &'a mut Redis {
+        let trap = self.trap(|frame| frame.kind == OUTPUT);
+        redis.send(&[command]).expect("the proxy reads");
+        drop(trap.wait());
+        redis
+    }
+
     /// Returns an address whose connections go to these nodes in turn.
     pub(super) fn relay_to(&self, nodes: Vec<String>) -> String {
         let (listener, address) = listen();
@@ -163,4 +175,22 @@ impl Tap {
             }
         }
     }
+}
+
+/// Starts a cluster whose nodes are behind a tap.
+pub(super) fn start_tapped(cluster: Cluster) -> (Cluster, Tap) {
+    let mut cluster = cluster.with_flags(&LONG_REDIS_TIMEOUTS);
+    let tap = Tap::default();
+    for node in &mut cluster.nodes {
+        node.advertise_client(tap.relay_to(vec![node.client_address.clone()]));
+    }
+    cluster.start_all();
+    (cluster, tap)
+}
+
+/// Also starts a proxy that is told of one node.
+pub(super) fn start(cluster: Cluster) -> (Cluster, Tap, ProxyProcess) {
+    let (cluster, tap) = start_tapped(cluster);
+    let proxy = ProxyProcess::start(&cluster, cluster.nodes[0].advertised(), |command| command);
+    (cluster, tap, proxy)
 }

@@ -1,25 +1,25 @@
-//! A proxy's process, and a cluster behind it.
+//! The process of an `apexkv proxy`.
 
-use super::tap::Tap;
+use crate::harness::Cluster;
 use crate::harness::redis::Redis;
-use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS};
 use apexkv_kit::wait_until;
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
-pub(super) struct ProxyProcess {
-    pub(super) address: String,
-    pub(super) child: Child,
+pub(crate) struct ProxyProcess {
+    pub(crate) address: String,
+    pub(crate) child: Child,
     admin: String,
     log: PathBuf,
 }
 
 impl ProxyProcess {
     /// `adjust` adds flags or variables. Waits until the proxy is ready.
-    pub(super) fn start(
+    pub(crate) fn start(
         cluster: &Cluster,
         endpoint: &str,
         adjust: impl FnOnce(&mut Command) -> &mut Command,
@@ -40,8 +40,12 @@ impl ProxyProcess {
         proxy
     }
 
-    pub(super) fn redis(&self) -> Redis {
+    pub(crate) fn redis(&self) -> Redis {
         Redis::connect(&self.address).expect("the proxy listens")
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("the proxy runs");
     }
 
     fn http_get(&self, path: &str) -> std::io::Result<String> {
@@ -52,23 +56,23 @@ impl ProxyProcess {
         Ok(response)
     }
 
-    pub(super) fn passes(&self, check: &str) -> bool {
+    pub(crate) fn passes(&self, check: &str) -> bool {
         self.http_get(check).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
     }
 
-    pub(super) fn metric(&self, name: &str) -> u64 {
+    pub(crate) fn metric(&self, name: &str) -> u64 {
         let text = self.http_get("/metrics").expect("the admin port answers");
         let value = text.lines().find_map(|line| line.strip_prefix(&format!("apexkv_proxy_{name} "))?.parse().ok());
         value.unwrap_or_else(|| panic!("there is no metric {name}: {text}"))
     }
 
     #[track_caller]
-    pub(super) fn wait_closes(&self, reason: &str, count: u64) {
+    pub(crate) fn wait_closes(&self, reason: &str, count: u64) {
         let name = format!("closes_total{{reason=\"{reason}\"}}");
         wait_until(&format!("{name} is {count}"), || self.metric(&name) == count);
     }
 
-    pub(super) fn log(&self) -> String {
+    pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
@@ -81,16 +85,4 @@ impl Drop for ProxyProcess {
             eprintln!("---- the proxy said:\n{}", self.log());
         }
     }
-}
-
-/// Starts a cluster whose nodes are behind a tap, and a proxy that is told of one node.
-pub(super) fn start(cluster: Cluster) -> (Cluster, Tap, ProxyProcess) {
-    let mut cluster = cluster.with_flags(&LONG_REDIS_TIMEOUTS);
-    let tap = Tap::default();
-    for node in &mut cluster.nodes {
-        node.advertise_client(tap.relay_to(vec![node.client_address.clone()]));
-    }
-    cluster.start_all();
-    let proxy = ProxyProcess::start(&cluster, cluster.nodes[0].advertised(), |command| command);
-    (cluster, tap, proxy)
 }
