@@ -18,6 +18,7 @@ import control_plane
 import disasters
 import images
 import installs
+import sidecar
 import upgrades
 from processes import Failure, output, run_main
 from release import Release
@@ -68,6 +69,7 @@ def main() -> None:
         "generated": installs.generated,
         "point-in-time": disasters.point_in_time,
         "manifests": installs.manifests,
+        "sidecar": sidecar.sidecar,
         "repair": upgrades.repair,
         "dead-node": upgrades.dead_node,
         "gitops": upgrades.gitops,
@@ -86,6 +88,8 @@ def main() -> None:
 
     define_custom_kinds()
     images.build_all(options.bin)
+    if "sidecar" in options.part:
+        sidecar.build_images()
     if "released" in options.part:
         archive = old_deploy / "deploy.tar"
         output(["git", "-c", f"safe.directory={Path.cwd()}", "archive", "--output", archive, f"{options.released}:src/deploy"])
