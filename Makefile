@@ -103,7 +103,7 @@ help-all:
 	@echo '  kubernetes-test    run the image, the chart and the manifests on a real kubelet; needs root, Debian 12 and cgroups v1'
 	@echo '  compose-test       run the compose file and the recipes of docker run in imitated containers; needs root, ip and redis-cli'
 	@echo '  recipes-test       run the recipes of the manual that delete or overwrite; needs rclone, openssl, Redis, etcd and kubeadm'
-	@echo '  sharding-test      shard over three clusters behind a proxy; needs nutcracker and haproxy'
+	@echo '  sharding-test      run the recipes for several clusters; needs nutcracker and Sidekiq, and downloads kube-apiserver'
 	@echo
 	@echo 'Measure:'
 	@echo '  bench              the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'
@@ -111,6 +111,7 @@ help-all:
 	@echo '  bench-compare      ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
 	@echo '  bench-beside-redis compare with Redis 8, alone and with the same durability; downloads it from conda-forge'
 	@echo '  bench-proxy        the proxy against HAProxy and a follower, its pause at a failover, and its memory: three minutes'
+	@echo '  bench-clusters     the writes of one cluster and of three, on disks of limited bandwidth: three minutes'
 	@echo '  bench-waiters      the cost of idle consumers, a burst of jobs and empty polls, against the last release'
 	@echo '  bench-cold         reads outside the page cache, against the last release; ARGS="--only limited" needs root'
 	@echo '  bench-pairs        this build against the last release (or OLD=DIR), Redis and itself, in pairs: half a minute a row'
@@ -256,6 +257,10 @@ bench-proxy: $(if $(NEW),,build) bullmq
 	@NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/external/queues \
 	python3 -B tests/bench/through_proxy.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
+.PHONY: bench-clusters
+bench-clusters: $(if $(NEW),,build)
+	@python3 -B tests/bench/several_clusters.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
 bench-waiters: $(if $(NEW),,build)
 	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
 	python3 -B tests/bench/waiters.py --new $(or $(NEW),$(BIN)) --old "$$old" --scratch-in $(SCRATCH) $(ARGS)
@@ -387,7 +392,8 @@ healing-test: $(if $(NEW),,differential-build)
 	--scratch-in $(SCRATCH) $(SEED:%=--seed %) $(ARGS) || exit 1; done
 
 sharding-test: $(if $(NEW),,build)
-	@PYTHONPATH=tests/bench python3 -B tests/external/sharding/nutcracker.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@$(FIND_APISERVER) && PATH=$$(dirname "$$apiserver"):$$PATH PYTHONPATH=tests/bench \
+	python3 -B tests/external/sharding/sharding.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 # DOCKER_COMPOSE may name an existing program.
 compose-test: $(if $(NEW),,build)

@@ -5,6 +5,7 @@ import http.client
 import json
 import secrets
 import ssl
+from collections.abc import Sequence
 
 from measuring import Object
 from processes import HOST, Failure, output
@@ -19,24 +20,24 @@ def config_map(name: str, value: str = "", version: str = "") -> Object:
 
 
 class ApiServer:
-    """It knows all nodes of the store, as in a real control plane, or only `node`."""
+    """It knows all nodes of the store, as in a real control plane, or only `node`. `etcd_flags` name other nodes instead."""
 
-    def __init__(self, program: str, store: Store, node: int | None = None) -> None:
+    def __init__(self, program: str, store: Store, node: int | None = None, etcd_flags: Sequence[str] = ()) -> None:
         self.scratch = store.scratch
         folder, self.port, self.token = self.scratch.new_folder("apiserver"), self.scratch.port(), secrets.token_hex()
         self.certificate, key, tokens = folder / "apiserver.crt", folder / "accounts.key", folder / "tokens.csv"
         output(["openssl", "genrsa", "-out", key, 2048])
         tokens.write_text(f"{self.token},admin,admin,system:masters\n")
         ports = store.etcd_ports if node is None else [store.etcd_ports[node]]
+        etcd_flags = etcd_flags or ["--etcd-servers", ",".join(f"http://{HOST}:{port}" for port in ports)]
         flags = {
-            "etcd-servers": ",".join(f"http://{HOST}:{port}" for port in ports),
             "bind-address": HOST, "advertise-address": HOST, "secure-port": self.port, "cert-dir": folder,
             # Kubernetes refuses a loopback address as the endpoint of its own service.
             "endpoint-reconciler-type": "none", "service-cluster-ip-range": "10.0.0.0/24",
             "service-account-issuer": "scratch", "service-account-key-file": key, "service-account-signing-key-file": key,
             "token-auth-file": tokens, "authorization-mode": "RBAC",
         }
-        self.process = self.scratch.start([program, *(f"--{flag}={value}" for flag, value in flags.items())])
+        self.process = self.scratch.start([program, *etcd_flags, *(f"--{flag}={value}" for flag, value in flags.items())])
 
     def wait_ready(self) -> None:
         def is_ready() -> bool:
