@@ -2,7 +2,7 @@
 
 use crate::raft::NodeId;
 use crate::replica::permissions::Permissions;
-use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription};
+use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription, replay};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
 use crate::service::pubsub::keyspace::{are_events_enabled, need_to_subscribe};
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
@@ -200,9 +200,8 @@ impl Channels {
     /// Delivers an earlier message of the log to each local subscriber whose connection `has_missed` it.
     pub(crate) fn replay(&self, message: ChannelMessage<'_>, has_missed: impl Fn(u64) -> bool) {
         for (pattern, topic) in self.matching(message.channel) {
-            for (_, subscription) in topic.local.iter().filter(|(id, _)| has_missed(**id)) {
-                subscription.replay(pattern.as_deref(), message);
-            }
+            let behind = topic.local.iter().filter(|(id, _)| has_missed(**id));
+            replay(behind.map(|(_, subscription)| &**subscription), pattern.as_deref(), message);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Sends messages to the subscribers on this node. The messages for one subscriber share a system call.
 
+use crate::runtime::grants::audit;
 use crate::service::pubsub::feed::Subscriber;
 use crate::service::pubsub::keyspace::{may_match_events, need_to_receive};
 use crate::service::pubsub::path::StreamPosition;
@@ -36,15 +37,27 @@ pub(super) struct LocalSubscription {
     pub(super) start: StreamPosition,
 }
 
-impl LocalSubscription {
-    /// Queues a message that the subscriber has missed, before the held messages.
-    pub(super) fn replay(&self, pattern: Option<&[u8]>, message: ChannelMessage<'_>) {
-        let Subscriber { replies, caller: Some(client) } = &*self.subscriber else { return };
+/// Queues a message that subscribers have missed, before their held messages. They share one copy for each format.
+pub(super) fn replay<'a>(
+    subscriptions: impl Iterator<Item = &'a LocalSubscription>,
+    pattern: Option<&[u8]>,
+    message: ChannelMessage<'_>,
+) {
+    let mut encoded = BTreeMap::new();
+    for LocalSubscription { subscriber, format, .. } in subscriptions {
+        let Subscriber { replies, caller: Some(client) } = &**subscriber else { continue };
         if client.permissions().include(need_to_receive(message.channel, message.payload)) {
-            replies.push_urgent_message(self.format.to_bytes(&push_of(pattern, message)));
+            let shared = encoded.entry(format.tag).or_insert_with(|| {
+                // As in a live delivery, one thread encodes a message, and then charges it to the message share.
+                audit::extend(3 * (message.channel.len() + message.payload.len()));
+                replies.new_message(format.to_bytes(&push_of(pattern, message)))
+            });
+            replies.push_shared_urgently(Arc::clone(shared));
         }
     }
+}
 
+impl LocalSubscription {
     fn is_newer_than(&self, carrier: Carrier) -> bool {
         matches!(carrier, Carrier::Log(position) if position.index <= self.start.index)
     }

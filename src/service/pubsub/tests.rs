@@ -3,11 +3,11 @@
 use super::keyspace::EVENTS_SETTING;
 use super::*;
 use crate::raft::NodeId;
-use crate::service::budgets::memory::Share;
+use crate::service::budgets::memory::{ClientMemory, Share};
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::ReplyQueue;
-use crate::service::replies::reply_queue::fixture::{Collected, queue};
+use crate::service::replies::reply_queue::fixture::{Collected, queue_in};
 use crate::service::replies::values::Values;
 use crate::storage::files::record::{self, Op, Operation};
 use crate::storage::files::reserved::setting_key;
@@ -34,6 +34,7 @@ struct TestNode {
     values: Values,
     channels: Arc<Channels>,
     last_id: u64,
+    memory: ClientMemory,
 }
 
 struct TestSubscriber {
@@ -53,7 +54,7 @@ impl TestNode {
         let mut storage = fixture::open_with(2 << 20);
         storage.applier.collect_messages();
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
-        TestNode { storage, values, channels: Arc::default(), last_id: 0 }
+        TestNode { storage, values, channels: Arc::default(), last_id: 0, memory: ClientMemory::new(1 << 30) }
     }
 
     fn apply(&mut self, ops: &[Op<'_>]) {
@@ -73,7 +74,7 @@ impl TestNode {
 
     fn subscribe(&mut self, name: &str) -> TestSubscriber {
         self.last_id += 1;
-        let (replies, received) = queue(self.last_id);
+        let (replies, received) = queue_in(self.last_id, &self.memory);
         let subscriber = Subscriber { replies: Arc::clone(&replies), caller: Some(Arc::default()) };
         let memory = Share::new(usize::MAX, Arc::default()).reservation();
         let mut subscriptions = Subscriptions::new(Arc::clone(&self.channels), subscriber, memory);
@@ -145,4 +146,17 @@ fn a_message_from_beyond_a_switch_closes_its_subscriber() {
         assert_eq!(subscriber.received.text(), "");
     }
     assert_eq!(current.received.text(), "b");
+}
+
+#[test]
+fn subscribers_that_resume_together_share_a_missed_message() {
+    let mut node = TestNode::new();
+    let subscribers = [(); 10].map(|()| node.subscribe("news"));
+    for subscriber in &subscribers {
+        subscriber.received.accept_only(0);
+    }
+    let payload = &vec![0; 100_000];
+    let before = node.memory.message.left();
+    node.channels.replay(ChannelMessage { channel: b"news", payload }, |_| true);
+    assert_eq!((before - node.memory.message.left()) / payload.len(), 1);
 }

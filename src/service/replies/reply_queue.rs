@@ -360,7 +360,10 @@ impl ReplyQueue {
 
     /// The same for a message that does not wait for the requests in flight.
     pub(crate) fn push_urgent_message(self: &Arc<Self>, bytes: Vec<u8>) -> bool {
-        let message = self.new_message(bytes);
+        self.push_shared_urgently(self.new_message(bytes))
+    }
+
+    pub(in crate::service) fn push_shared_urgently(self: &Arc<Self>, message: Arc<SharedMessage>) -> bool {
         self.push_unasked(|slots| slots.push_urgent_message(message))
     }
 
