@@ -12,8 +12,9 @@ use crate::service::fault::Fault;
 use crate::service::replies::format::{Encoded, StatusSet};
 use crate::service::session::SharedState;
 
-pub(crate) const GAP: Exit =
-    Exit::End("the leader's log lacks the entries that the connection has missed; raise --retain-log-bytes");
+pub(crate) const GAP: Exit = Exit::End(
+    "the leader's log lacks the entries that the connection has missed, after a restart or beyond --retain-log-bytes",
+);
 pub(crate) const DISAGREEMENT: Exit =
     Exit::End("this leader refuses a command that an earlier one has accepted; give all nodes the same limits");
 const OVERTAKEN: &str = "the previous leader had no capacity for the request; nothing was done; try again";

@@ -156,6 +156,7 @@ pub(super) fn run(
             Ok(()) => {
                 (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
             }
+            // Messages may be queued already, and a client that was refused would take them for replies.
             Err(shortage) => (Fault::from(shortage).into(), Flow::Close),
         },
     };

@@ -62,7 +62,7 @@ impl Close {
                 ("broken_reply", "the leader has failed within over 4 MiB of replies; ask for less at a time")
             }
             Close::Crashes => {
-                ("crashes", "three leaders in a row have died during one request; see the logs of the nodes")
+                ("crashes", "three leaders in a row have died or become unreachable during one request; see their logs")
             }
             Close::Memory => {
                 ("memory", "it was the largest when memory ran out; read replies sooner, or raise --memory")

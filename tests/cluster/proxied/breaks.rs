@@ -110,8 +110,13 @@ fn recordings_get_the_replies_of_redis_although_every_exchange_breaks() {
         for mut exchange in 0..rounds(1, FRAMES) {
             run_all(&mut cluster.nodes[0].redis(), "FLUSHALL; FUNCTION FLUSH; SCRIPT FLUSH");
             let mut countdown = None;
+            let mut has_lua_state = false;
             tap.set_rule(move |frame| {
-                let verdict = if countdown == Some(0) { Verdict::Cut } else { Verdict::Pass };
+                // A function without writes runs again, and the manual warns of its library's variables.
+                if frame.kind == BATCH {
+                    has_lua_state = frame.find("local n = 0 redis.register_function").is_some();
+                }
+                let verdict = if countdown == Some(0) && !has_lua_state { Verdict::Cut } else { Verdict::Pass };
                 if countdown != Some(0) && frame.advances() {
                     exchange += 1;
                     countdown = Some(exchange % FRAMES);

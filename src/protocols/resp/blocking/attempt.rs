@@ -230,8 +230,8 @@ impl<'a> Attempts<'a> {
         if is_wanted && !redelivers && SKIPPED_REDELIVERY.allow().is_some() {
             log::warn!(
                 target: "redelivery_skipped",
-                "pop-redelivery does not apply to pops through `apexkv proxy`: a node's failure loses none of their \
-                 items, but the end of a proxy or its connection may; turn the setting off once all workers use a proxy"
+                "pop-redelivery does not apply to pops through `apexkv proxy`: a failover normally loses no item, \
+                 but a full disk or a closed connection may; see docs/proxy.md#limits"
             );
         }
         let database = args.database;
