@@ -4,7 +4,7 @@ use super::tap::{BATCH, CHECKPOINT, Frame, GREETING, OUTPUT, PREAMBLE, Verdict, 
 use crate::clients::blocking::{run_all, shown};
 use crate::harness::Cluster;
 use crate::harness::proxy_process::ProxyProcess;
-use crate::harness::redis::{Reply, assert_closed};
+use crate::harness::redis::{Reply, assert_closed, sha_of};
 use crate::harness::tool;
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_kit::redis::open_socket;
@@ -109,6 +109,27 @@ fn a_greeting_gives_no_rights_and_a_revoked_login_ends_the_connection() {
     assert_closed(stranger);
     proxy.wait_closes("leader", 4);
     assert!(!proxy.log().contains(SECRET));
+}
+
+#[test]
+fn a_preamble_has_only_the_scripts_whose_text_its_connection_has_sent() {
+    let (mut cluster, tap, proxy) = start(Cluster::new(1));
+    let foreign = "return(redis.call('INCR','foreign'))";
+    run_all(&mut cluster.nodes[0].redis(), &format!("EVAL {foreign} 0"));
+    let mut redis = proxy.redis();
+    let call = format!("EVALSHA {} 0", sha_of(foreign));
+    let trap = tap.trap(|frame| frame.has(PREAMBLE, "return("));
+    redis.send(&[call.as_str(), "EVAL return(7) 0"]).expect("the proxy reads");
+    assert!(!String::from_utf8_lossy(&trap.wait().bytes).contains(foreign));
+    assert_eq!([redis.next_wire(), redis.next_wire()], [":2", ":7"]);
+
+    // The log answers a call whose script the next leader lacks.
+    let trap = tap.trap(|frame| frame.kind == OUTPUT);
+    redis.send(&[call]).expect("the proxy reads");
+    let _lost_reply = trap.wait();
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    assert_eq!(redis.next_wire(), ":3");
 }
 
 #[test]

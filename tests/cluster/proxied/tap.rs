@@ -49,7 +49,7 @@ pub(super) enum Verdict {
 
 /// A delayed frame. Dropping it closes its attachment.
 pub(super) struct Held {
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
     pub(super) from: TcpStream,
     pub(super) to: TcpStream,
 }

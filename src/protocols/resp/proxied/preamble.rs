@@ -68,7 +68,8 @@ impl Preamble {
     }
 
     pub(super) fn note_call(&mut self, call: &Call<'_>) {
-        if let Some(script) = &call.args.script {
+        // Any client can read its own preamble, and a hash must not lead to the text of another user's script.
+        if let Some(script) = call.args.script.as_ref().filter(|_| !scripting::is_by_sha(call)) {
             self.note_script(script);
         } else if call.command.has(NO_SCRIPT) && scripting::is_flush(&call.args) {
             self.must_rewrite = true;
