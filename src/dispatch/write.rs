@@ -8,8 +8,8 @@ use crate::dispatch::pipeline::{Interrupt, LATE, Pipeline, Requester, Scope, Wri
 use crate::dispatch::read::ReadContext;
 use crate::dispatch::request::Request;
 use crate::keyspace::blind::{BlindProposal, BlindView};
-use crate::keyspace::command::Call;
 use crate::keyspace::command::flags::{BLIND, POINT};
+use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{self, ClientBatch};
 use crate::replica::outcome::Outcome;
@@ -18,7 +18,7 @@ use crate::runtime::grants::step;
 use crate::runtime::memory::Claim;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
-use crate::service::limits::{ARGUMENT_OVERHEAD, WRITE_BYTES_MAX, has_room_for_value};
+use crate::service::limits::{ARGUMENT_OVERHEAD, OPERATIONS_MAX, WRITE_BYTES_MAX, has_room_for_value};
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::session::SharedState;
@@ -31,6 +31,8 @@ use std::time::{Duration, Instant};
 
 /// A SET with all its options has no more.
 const FEW_ARGUMENTS: usize = 7;
+/// A typed put is at most this much longer than its key and value in a request.
+const TYPED_PUT_GROWTH: usize = 10;
 
 /// The number of the first request of a batch, and its purpose.
 #[derive(Clone, Copy)]
@@ -100,6 +102,9 @@ impl<'a> WriteBatch<'a> {
         let mut key_bytes = 0;
         for (_, call) in blind_writes(requests) {
             estimate += call.args.wire().len() + 64;
+            if !matches!(call.command.keys, KeySpec::First) {
+                estimate += call.args.wire().len().min(OPERATIONS_MAX * TYPED_PUT_GROWTH);
+            }
             if call.args.len() > FEW_ARGUMENTS {
                 // A DEL also copies its keys, to count them.
                 key_bytes += call.args.len() * ARGUMENT_OVERHEAD + 2 * call.args.wire().len().min(WRITE_BYTES_MAX);

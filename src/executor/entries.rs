@@ -1,9 +1,10 @@
 //! Turns the groups of a batch into records.
 
-use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
+use crate::keyspace::cells::{Cell, Encoding, Key};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::overlay::{OwnedMessage, message_op};
 use crate::keyspace::solo_entry::SoloEntry;
+use crate::keyspace::typed_puts;
 use crate::replica::event::{ClientBatch, Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
@@ -205,18 +206,10 @@ impl Footprint<'_> {
         let shrinks =
             has_bulk_records && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
         let mut ops = self.ops(Encoding { is_typed: shrinks, shrinks });
-        // In a long record of several keys each string gets its own CRC, so that a read need not verify them all.
-        let sets_string =
-            states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
         let origin_bytes: usize = self.origins.iter().map(OriginReplies::bytes).sum();
         let message_bytes: usize = self.messages.iter().map(|message| message_op(message).bytes()).sum();
         let appended_bytes = message_bytes + self.events.len() + origin_bytes;
-        let has_several_parts = self.cells.len() > 1 || !self.deltas.is_empty() || appended_bytes > 0;
-        if has_bulk_records
-            && sets_string
-            && has_several_parts
-            && ops.iter().map(Op::bytes).sum::<usize>() + appended_bytes > PLAIN_RECORD_BYTES_MAX
-        {
+        if typed_puts::are_due(ops.iter().copied(), appended_bytes, level) {
             drop(ops);
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }

@@ -4,6 +4,7 @@
 use crate::keyspace::guards::encode_guarded;
 use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{AtomicWrite, CommandResult, KeyspaceView, Stop};
+use crate::keyspace::typed_puts;
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::ClockSample;
@@ -13,7 +14,7 @@ use crate::service::limits::{
 };
 use crate::service::replies::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
+use crate::storage::files::record::{Change, MAX_BODY, Op, Operation, encode_operations, encode_ops};
 
 /// A write that was just encoded.
 #[derive(Debug)]
@@ -58,9 +59,12 @@ impl<'a> BlindView<'a> {
         let guards = if session.is_some() || sets_ttl() {
             let now = self.now().leader;
             self.timed = now.timed();
-            encode_guarded(&mut self.records, operations, session, now)
+            encode_guarded(&mut self.records, operations, session, now, self.level)
         } else {
-            encode_operations(&mut self.records, operations);
+            match typed_puts::convert(operations.iter().copied().map(Op::from), self.level) {
+                Some(ops) => encode_ops(&mut self.records, &ops),
+                None => encode_operations(&mut self.records, operations),
+            }
             Guards::default()
         };
         self.proposal = Some(BlindProposal { reply, looks, guards });

@@ -21,8 +21,8 @@ pub(crate) use crate::keyspace::entry::Key;
 
 /// Maximum size of a record with more than one command at feature level 1, where reading a value verifies the CRC of
 /// its whole record.
-pub(crate) const PLAIN_RECORD_BYTES_MAX: usize = 16 << 10;
-/// The maximum at level 2. In a record that exceeds the other one, each value is a typed put with a CRC of its own.
+const PLAIN_RECORD_BYTES_MAX: usize = 16 << 10;
+/// The maximum at level 2, where each value of a long record is a typed put with a CRC of its own.
 /// A key gets one record per commit, so this bounds the throughput of a queue with large items.
 pub(crate) const GROUP_BYTES_MAX: usize = 768 << 10;
 

@@ -2,9 +2,10 @@
 //! for each lease that it attaches a key to.
 
 use crate::keyspace::session::SessionWrite;
+use crate::keyspace::typed_puts;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::replies::reply::Guards;
-use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::files::record::{Op, Operation, encode_operations, encode_ops};
 use crate::storage::files::reserved::{IdKey, lease_in, lease_key, session_key};
 use smallvec::SmallVec;
 
@@ -33,6 +34,7 @@ pub(crate) fn encode_guarded(
     operations: &[Operation<'_>],
     session: Option<SessionWrite>,
     now: LeaderTimeSample,
+    level: u32,
 ) -> Guards {
     let leases = leases(operations);
     let record = session.map(|session| (session, session_key(session.id), session.record(&[])));
@@ -44,7 +46,12 @@ pub(crate) fn encode_guarded(
         all.push(Operation::SetWithLife { key, value, life: session.deadline(now) });
     }
     all.extend(leases.iter().map(|key| Operation::Present { key }));
-    all.extend_from_slice(operations);
-    encode_operations(out, &all);
+    if let Some(mut ops) = typed_puts::convert(operations.iter().copied().map(Op::from), level) {
+        ops.splice(..0, all.iter().copied().map(Op::from));
+        encode_ops(out, &ops);
+    } else {
+        all.extend_from_slice(operations);
+        encode_operations(out, &all);
+    }
     Guards { has_session: session.is_some(), leases: leases.len() as u16 }
 }

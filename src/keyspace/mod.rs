@@ -14,7 +14,7 @@
 //! databases to stored keys. `solo_entry` is the entry of a job that shares it with no other. `replies` copies or pins
 //! the values of a reply, and `balance` counts what a run adds and frees. `past_state` finds torn reads.
 //! `stored_scripts` keeps the scripts of SCRIPT LOAD, and `stored_libraries` the libraries of FUNCTION LOAD.
-//! `cold_reads` ends a run that would wait for the disk.
+//! `cold_reads` ends a run that would wait for the disk. `typed_puts` keeps the read of a string cheap.
 
 pub(crate) mod args;
 mod balance;
@@ -44,3 +44,4 @@ pub(crate) mod stored_libraries;
 pub(crate) mod stored_scripts;
 mod strings;
 pub(crate) mod txn;
+pub(crate) mod typed_puts;

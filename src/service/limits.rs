@@ -20,8 +20,8 @@ pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(30);
 /// share the entry.
 pub(crate) const OPERATIONS_MAX: usize = 4_000;
 pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
-/// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole
-/// record.
+/// Bytes of keys and values, if it changes several keys. At feature level 1, reading one of the values verifies the
+/// CRC of the whole record.
 pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
 /// The same two limits in the executor at feature level 2, where a read verifies only its own value. An element
 /// counts as one operation, and a key that is read and set as two. The bytes do not include the longest value.

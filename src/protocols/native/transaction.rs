@@ -134,7 +134,7 @@ impl<'a> TxnRequest<'a> {
         if writes.len() < 2 {
             return Ok(());
         }
-        // Reading any of the values verifies the CRC of the whole record, including the conditions.
+        // At feature level 1, reading any of the values verifies the whole record, including the conditions.
         let bytes: usize = self.operations.iter().map(Operation::bytes).sum();
         if bytes > TXN_BYTES_MAX {
             let what = "the conditions and writes of a TXN with several writes";
