@@ -6,7 +6,7 @@
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
-use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::storage::files::event_list::EventClass;
@@ -39,156 +39,242 @@ const SPARSE_RANK_MAX: u8 = 32;
 /// Merging a key takes about as long as this many accesses to elements.
 const MERGE_WORK: usize = 64;
 
+/// The number of registers with each rank.
+type Histogram = [u32; 64];
+/// The number of a register, and its rank.
+type Register = (u16, u8);
+
 /// A string whose header is that of a HyperLogLog.
-struct Encoded {
-    header: [u8; HEADER_BYTES],
-    body: Vec<u8>,
-}
+struct Encoded(Vec<u8>);
 
 impl Encoded {
     fn load(txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<Encoded, Stop> {
         // One more byte is enough to find a longer string invalid.
         let value = txn.value_part(key, entry, 0..HEADER_BYTES + SPARSE_BYTES_MAX + 1)?;
-        let invalid = || Fault::coded("WRONGTYPE Key is not a valid HyperLogLog string value.");
-        let (header, body) = value.split_first_chunk::<HEADER_BYTES>().ok_or_else(invalid)?;
-        let has_known_form = match header[FORM_AT] {
-            DENSE => body.len() == DENSE_BYTES,
-            SPARSE => true,
+        let has_known_form = match value.get(FORM_AT) {
+            Some(&DENSE) => value.len() == HEADER_BYTES + DENSE_BYTES,
+            Some(&SPARSE) => value.len() >= HEADER_BYTES,
             _ => false,
         };
-        if !header.starts_with(MAGIC) || !has_known_form {
-            return Err(invalid().into());
+        if !value.starts_with(MAGIC) || !has_known_form {
+            return Err(Fault::coded("WRONGTYPE Key is not a valid HyperLogLog string value.").into());
         }
-        Ok(Encoded { header: *header, body: body.to_vec() })
+        Ok(Encoded(value))
     }
 
     /// Returns the count that Redis has left in the header, unless its highest bit marks it as stale.
     fn cached_count(&self) -> Option<i64> {
-        self.header.last_chunk().map(|count| i64::from_le_bytes(*count)).filter(|count| *count >= 0)
+        self.0[..HEADER_BYTES].last_chunk().map(|count| i64::from_le_bytes(*count)).filter(|count| *count >= 0)
     }
 
-    fn decode(&self) -> Result<Sketch, Fault> {
-        let registers = if self.header[FORM_AT] == DENSE {
-            Some(dense_registers(&self.body))
-        } else {
-            sparse_registers(&self.body)
-        };
-        Ok(Sketch { registers: registers.ok_or_else(|| Fault::coded("INVALIDOBJ Corrupted HLL object detected"))? })
+    fn decode(self) -> Result<Sketch, Fault> {
+        if self.0[FORM_AT] == DENSE {
+            return Ok(Sketch::Dense(self.0));
+        }
+        let registers = sparse_registers(&self.0[HEADER_BYTES..]);
+        registers.map(Sketch::Sparse).ok_or_else(|| Fault::coded("INVALIDOBJ Corrupted HLL object detected"))
     }
 }
 
-/// Three bytes hold four registers, from the lowest bit on.
-fn dense_registers(body: &[u8]) -> Vec<u8> {
-    let mut registers = vec![0; REGISTERS];
-    for (four, &[low, middle, high]) in registers.as_chunks_mut().0.iter_mut().zip(body.as_chunks().0) {
-        *four = [low & 63, (low >> 6 | middle << 2) & 63, (middle >> 4 | high << 4) & 63, high >> 2];
-    }
-    registers
+/// The cached count is marked as stale, because PFCOUNT is a read here and cannot fill it in.
+fn header(form: u8) -> [u8; HEADER_BYTES] {
+    let mut header = [0; HEADER_BYTES];
+    header[..FORM_AT].copy_from_slice(MAGIC);
+    header[FORM_AT] = form;
+    header[HEADER_BYTES - 1] = 0x80;
+    header
+}
+
+/// In the dense form, three bytes hold four registers, from the lowest bit on.
+fn unpack([low, middle, high]: [u8; 3]) -> [u8; 4] {
+    [low & 63, (low >> 6 | middle << 2) & 63, (middle >> 4 | high << 4) & 63, high >> 2]
+}
+
+fn pack([first, second, third, fourth]: [u8; 4]) -> [u8; 3] {
+    [first | second << 6, second >> 2 | third << 4, third >> 4 | fourth << 2]
 }
 
 /// The sparse form is a sequence of runs, which must cover the registers exactly.
-fn sparse_registers(mut body: &[u8]) -> Option<Vec<u8>> {
-    let mut registers = Vec::with_capacity(REGISTERS);
+fn sparse_registers(mut body: &[u8]) -> Option<Vec<Register>> {
+    let mut registers = Vec::with_capacity(body.len());
+    let mut start = 0;
     while let Some(&opcode) = body.split_off_first() {
         let (rank, length) = match opcode {
             // 00llllll: a short run of zeros.
-            ..0x40 => (0, usize::from(opcode)),
+            ..0x40 => (0, u16::from(opcode)),
             // 01llllll llllllll: a long one.
-            0x40..0x80 => (0, usize::from(opcode & 63) << 8 | usize::from(*body.split_off_first()?)),
+            0x40..0x80 => (0, u16::from(opcode & 63) << 8 | u16::from(*body.split_off_first()?)),
             // 1rrrrrll: a run of one rank.
-            0x80.. => ((opcode >> 2 & 31) + 1, usize::from(opcode & 3)),
+            0x80.. => ((opcode >> 2 & 31) + 1, u16::from(opcode & 3)),
         };
-        let total = registers.len() + length + 1;
-        if total > REGISTERS {
+        let end = start + length + 1;
+        if usize::from(end) > REGISTERS {
             return None;
         }
-        registers.resize(total, rank);
+        if rank > 0 {
+            registers.extend((start..end).map(|number| (number, rank)));
+        }
+        start = end;
     }
-    (registers.len() == REGISTERS).then_some(registers)
+    (usize::from(start) == REGISTERS).then_some(registers)
 }
 
-/// The registers, a byte each.
-struct Sketch {
-    registers: Vec<u8>,
+/// The reverse of [`sparse_registers`], with a header. Returns `None` if the dense form is due.
+fn sparse_value(registers: &[Register]) -> Option<Vec<u8>> {
+    let add_zeros = |value: &mut Vec<u8>, count: u16| match count.checked_sub(1) {
+        None => {}
+        Some(last @ ..0x40) => value.push(last as u8),
+        Some(last) => value.extend([0x40 | (last >> 8) as u8, last as u8]),
+    };
+    let mut value = header(SPARSE).to_vec();
+    let mut end = 0;
+    for run in registers.chunk_by(|&(number, rank), next| *next == (number + 1, rank)) {
+        let (start, rank) = run[0];
+        if rank > SPARSE_RANK_MAX {
+            return None;
+        }
+        add_zeros(&mut value, start - end);
+        value.extend(run.chunks(4).map(|part| 0x80 | (rank - 1) << 2 | (part.len() - 1) as u8));
+        end = start + run.len() as u16;
+    }
+    add_zeros(&mut value, REGISTERS as u16 - end);
+    (value.len() <= WRITTEN_SPARSE_BYTES_MAX).then_some(value)
+}
+
+fn register_of(element: &[u8]) -> Register {
+    let hash = murmur_hash_64a(element);
+    let rank = ((hash >> INDEX_BITS).trailing_zeros() + 1).min(RANK_MAX as u32) as u8;
+    ((hash % REGISTERS as u64) as u16, rank)
+}
+
+/// The registers of one key.
+enum Sketch {
+    /// The registers above 0, in order.
+    Sparse(Vec<Register>),
+    /// The whole value, with its header.
+    Dense(Vec<u8>),
 }
 
 impl Sketch {
-    fn new() -> Sketch {
-        Sketch { registers: vec![0; REGISTERS] }
-    }
-
-    /// Returns whether a register has changed.
-    fn add(&mut self, element: &[u8]) -> bool {
-        let hash = murmur_hash_64a(element);
-        let rank = ((hash >> INDEX_BITS).trailing_zeros() + 1).min(RANK_MAX as u32) as u8;
-        let register = &mut self.registers[hash as usize % REGISTERS];
-        let has_changed = rank > *register;
-        *register = rank.max(*register);
-        has_changed
-    }
-
-    fn merge(&mut self, other: &Sketch) {
-        for (register, other) in self.registers.iter_mut().zip(&other.registers) {
-            *register = (*register).max(*other);
+    fn dense(registers: &[Register]) -> Sketch {
+        let mut sketch = Sketch::Dense(vec![0; HEADER_BYTES + DENSE_BYTES]);
+        for register in registers {
+            sketch.raise(*register);
         }
+        sketch
     }
 
-    /// The cached count is marked as stale, because PFCOUNT is a read here and cannot fill it in.
-    fn encode(&self) -> Vec<u8> {
-        let (form, body) = self.sparse_body().map_or_else(|| (DENSE, self.dense_body()), |body| (SPARSE, body));
-        let mut header = [0; HEADER_BYTES];
-        header[..FORM_AT].copy_from_slice(MAGIC);
-        header[FORM_AT] = form;
-        header[HEADER_BYTES - 1] = 0x80;
-        [&header[..], &body].concat()
-    }
-
-    /// See [`sparse_registers`]. Returns `None` if the dense form is due.
-    fn sparse_body(&self) -> Option<Vec<u8>> {
-        let mut body = Vec::new();
-        for run in self.registers.chunk_by(|one, next| one == next) {
-            let last = run.len() - 1;
-            match run[0] {
-                0 if last < 0x40 => body.push(last as u8),
-                0 => body.extend([0x40 | (last >> 8) as u8, last as u8]),
-                rank @ ..=SPARSE_RANK_MAX => {
-                    body.extend(run.chunks(4).map(|part| 0x80 | (rank - 1) << 2 | (part.len() - 1) as u8))
+    /// Gives a register at least this rank. Returns whether that is a change.
+    fn raise(&mut self, (number, rank): Register) -> bool {
+        match self {
+            Sketch::Dense(value) => {
+                let three = &mut value[HEADER_BYTES..].as_chunks_mut().0[usize::from(number / 4)];
+                let mut four = unpack(*three);
+                if four[usize::from(number % 4)] >= rank {
+                    return false;
                 }
-                _ => return None,
+                four[usize::from(number % 4)] = rank;
+                *three = pack(four);
             }
-            if HEADER_BYTES + body.len() > WRITTEN_SPARSE_BYTES_MAX {
-                return None;
+            Sketch::Sparse(registers) => {
+                match registers.binary_search_by_key(&number, |(number, _)| *number) {
+                    Ok(at) if registers[at].1 >= rank => return false,
+                    Ok(at) => registers[at] = (number, rank),
+                    Err(at) => registers.insert(at, (number, rank)),
+                }
+                if registers.len() > WRITTEN_SPARSE_BYTES_MAX {
+                    *self = Sketch::dense(registers);
+                }
             }
         }
-        Some(body)
+        true
     }
 
-    fn dense_body(&self) -> Vec<u8> {
-        let mut body = vec![0; DENSE_BYTES];
-        let (threes, _) = body.as_chunks_mut();
-        let (fours, _) = self.registers.as_chunks();
-        for (three, &[first, second, third, fourth]) in threes.iter_mut().zip(fours) {
-            *three = [first | second << 6, second >> 2 | third << 4, third >> 4 | fourth << 2];
+    fn encode(self) -> Vec<u8> {
+        match self {
+            Sketch::Sparse(registers) => sparse_value(&registers).unwrap_or_else(|| Sketch::dense(&registers).encode()),
+            Sketch::Dense(mut value) => {
+                value[..HEADER_BYTES].copy_from_slice(&header(DENSE));
+                value
+            }
         }
-        body
     }
 
-    /// The improved estimator from Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017),
-    /// algorithm 6.
-    fn estimate(&self) -> i64 {
-        let mut histogram = [0_u32; 64];
-        for rank in &self.registers {
-            histogram[usize::from(*rank)] += 1;
+    fn histogram(&self) -> Histogram {
+        match self {
+            Sketch::Dense(value) => count_ranks(value[HEADER_BYTES..].as_chunks().0.iter().copied().map(unpack)),
+            Sketch::Sparse(registers) => {
+                let mut histogram = [0; 64];
+                histogram[0] = (REGISTERS - registers.len()) as u32;
+                for (_, rank) in registers {
+                    histogram[usize::from(*rank)] += 1;
+                }
+                histogram
+            }
         }
-        let count = |rank: usize| f64::from(histogram[rank]);
-        let m = REGISTERS as f64;
-        let mut z = m * tau(1.0 - count(RANK_MAX) / m);
-        for rank in (1..RANK_MAX).rev() {
-            z = 0.5 * (z + count(rank));
-        }
-        z += m * sigma(count(0) / m);
-        (0.5 / std::f64::consts::LN_2 * m * m / z).round() as i64
     }
+}
+
+/// The registers of several keys, a byte each.
+struct Union(Vec<[u8; 4]>);
+
+impl Union {
+    fn new() -> Union {
+        Union(vec![[0; 4]; REGISTERS / 4])
+    }
+
+    fn merge(&mut self, sketch: &Sketch) {
+        match sketch {
+            Sketch::Dense(value) => {
+                for (four, three) in self.0.iter_mut().zip(value[HEADER_BYTES..].as_chunks().0) {
+                    for (own, rank) in four.iter_mut().zip(unpack(*three)) {
+                        *own = rank.max(*own);
+                    }
+                }
+            }
+            Sketch::Sparse(registers) => {
+                for &(number, rank) in registers {
+                    let own = &mut self.0.as_flattened_mut()[usize::from(number)];
+                    *own = rank.max(*own);
+                }
+            }
+        }
+    }
+
+    fn sketch(&self) -> Sketch {
+        let raised = (0..).zip(self.0.as_flattened().iter().copied()).filter(|(_, rank)| *rank > 0);
+        let registers: Vec<Register> = raised.take(WRITTEN_SPARSE_BYTES_MAX + 1).collect();
+        if registers.len() <= WRITTEN_SPARSE_BYTES_MAX {
+            return Sketch::Sparse(registers);
+        }
+        let threes: Vec<_> = self.0.iter().copied().map(pack).collect();
+        Sketch::Dense([&header(DENSE)[..], threes.as_flattened()].concat())
+    }
+}
+
+/// Neighbours often have the same rank. With a histogram for each of the four, their additions overlap.
+fn count_ranks(fours: impl Iterator<Item = [u8; 4]>) -> Histogram {
+    let mut histograms = [[0_u32; 64]; 4];
+    for four in fours {
+        for (histogram, rank) in histograms.iter_mut().zip(four) {
+            let count = &mut histogram[usize::from(rank)];
+            *count = count.wrapping_add(1);
+        }
+    }
+    std::array::from_fn(|rank| histograms.iter().map(|histogram| histogram[rank]).sum())
+}
+
+/// The improved estimator from Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017),
+/// algorithm 6.
+fn estimate(histogram: &Histogram) -> i64 {
+    let count = |rank: usize| f64::from(histogram[rank]);
+    let m = REGISTERS as f64;
+    let mut z = m * tau(1.0 - count(RANK_MAX) / m);
+    for rank in (1..RANK_MAX).rev() {
+        z = 0.5 * (z + count(rank));
+    }
+    z += m * sigma(count(0) / m);
+    (0.5 / std::f64::consts::LN_2 * m * m / z).round() as i64
 }
 
 /// The correction for registers that are still 0.
@@ -255,11 +341,11 @@ fn pfadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             }
             encoded.decode()?
         }
-        None => Sketch::new(),
+        None => Sketch::Sparse(Vec::new()),
     };
     let mut has_changed = entry.is_none();
     for element in args.from(2) {
-        has_changed |= sketch.add(element);
+        has_changed |= sketch.raise(register_of(element));
     }
     if has_changed {
         txn.put(key, sketch.encode(), entry.map_or(0, |entry| entry.expires_at))?;
@@ -269,9 +355,9 @@ fn pfadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 /// Merges the keys of a command, and returns the expiry field of the first.
-fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Sketch, u64), Stop> {
+fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Union, u64), Stop> {
     let keys: Vec<&[u8]> = args.from(1).collect();
-    let mut union = Sketch::new();
+    let mut union = Union::new();
     let (_, entries) = txn.get_all(&keys)?;
     let expires_at = entries[0].as_ref().map_or(0, |entry| entry.expires_at);
     for (key, entry) in keys.into_iter().zip(entries) {
@@ -287,20 +373,28 @@ fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Sketch, u64), Stop> {
 fn pfcount<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if args.len() > 2 {
         let (union, _) = union(txn, args)?;
-        return Ok(Reply::Int(union.estimate()));
+        return Ok(Reply::Int(estimate(&count_ranks(union.0.into_iter()))));
     }
     let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::Int(0)) };
+    let stored_key = txn.stored_key(&args[1])?;
+    let is_applied = matches!(entry.value, EntryValue::Stored(_));
+    if let Some(count) = txn.shared.estimates.get(&stored_key, entry.version) {
+        return Ok(Reply::Int(count));
+    }
     let encoded = Encoded::load(txn, &args[1], &entry)?;
     let count = match encoded.cached_count() {
         Some(count) => count,
-        None => encoded.decode()?.estimate(),
+        None => estimate(&encoded.decode()?.histogram()),
     };
+    if is_applied {
+        txn.shared.estimates.remember(&stored_key, entry.version, count);
+    }
     Ok(Reply::Int(count))
 }
 
 fn pfmerge<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (union, expires_at) = union(txn, args)?;
-    txn.put(&args[1], union.encode(), expires_at)?;
+    txn.put(&args[1], union.sketch().encode(), expires_at)?;
     txn.notify(EventClass::String, "pfadd", &args[1]);
     Ok(Reply::OK)
 }

@@ -21,6 +21,7 @@ use crate::service::cluster::node_view::NodeView;
 use crate::service::cluster::standing::PublishedStanding;
 use crate::service::limits::Limits;
 use crate::service::pubsub::Channels;
+use crate::service::reads::estimates::Estimates;
 use crate::service::reads::polls::ConsumerPolls;
 use crate::service::replies::chunks::Streamer;
 use crate::service::replies::flusher::StallLimits;
@@ -66,6 +67,7 @@ pub(crate) struct SharedState {
     /// Whether `keyspace-event-names` is `redis` unless it was set. The id of the cluster decides.
     pub(crate) defaults_to_redis_events: AtomicBool,
     pub(crate) caches: Arc<Caches>,
+    pub(crate) estimates: Estimates,
     pub(crate) polls: ConsumerPolls,
     /// `None` without a client port.
     pub(crate) cluster: Option<Arc<dyn NodeView>>,

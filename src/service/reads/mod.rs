@@ -1,4 +1,6 @@
-//! What read commands need besides the keys: patterns, and the last polls of stream consumers.
+//! What read commands need besides the keys: patterns, the counts of HyperLogLogs, and
+//! the last polls of stream consumers.
 
+pub(crate) mod estimates;
 pub(crate) mod glob;
 pub(crate) mod polls;
