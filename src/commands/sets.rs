@@ -80,14 +80,14 @@ fn set_reply(txn: &mut Txn<'_>, members: &[Member]) -> CommandResult<'static> {
 /// Adds a member unless it exists, and returns whether it is new.
 fn add(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> Result<bool, Stop> {
     let key = MemberKey::new(name);
-    if set.get(txn, key.bytes())?.is_some() {
+    if set.collection.contains(txn, key.bytes())? {
         return Ok(false);
     }
     set.put(txn, &key, name, &[])
 }
 
 fn contains(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> CommandResult<'static> {
-    Ok(Reply::Int(set.find(txn, name)?.is_some().into()))
+    Ok(Reply::Int(set.collection.contains(txn, MemberKey::new(name).bytes())?.into()))
 }
 
 fn sadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

@@ -3,7 +3,7 @@
 use crate::keyspace::stop::Stop;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::PENDING_VERSION;
-use crate::storage::files::value_type::ValueKind;
+use crate::storage::files::value_type::{ValueKind, ValueType};
 use crate::storage::index::state::Located;
 use std::sync::Arc;
 
@@ -70,6 +70,29 @@ impl KeyEntry {
     /// Whether it is a string in pieces whose head the executor's batch has written. Its `value` is then empty.
     pub(super) fn has_pending_pieces(&self) -> bool {
         self.kind.is_pieced() && self.version == PENDING_VERSION
+    }
+}
+
+/// How a collection is stored at the moment.
+pub(crate) enum Form {
+    /// Also for a collection that does not exist.
+    Inline(Arc<Vec<u8>>),
+    Large(u64),
+}
+
+impl Form {
+    /// Returns `None` for an inline head whose value is not in memory.
+    pub(super) fn of(head: Option<&KeyEntry>, value_type: ValueType) -> Option<Form> {
+        match head.filter(|head| head.kind.value_type == value_type) {
+            Some(KeyEntry { kind: ValueKind { collection: id @ 1.., .. }, .. }) => Some(Form::Large(*id)),
+            Some(KeyEntry { value: EntryValue::InMemory(bytes), .. }) => Some(Form::Inline(Arc::clone(bytes))),
+            Some(_) => None,
+            None => Some(Form::Inline(Arc::default())),
+        }
+    }
+
+    pub(super) fn of_loaded(head: Option<&KeyEntry>, value_type: ValueType) -> Form {
+        Form::of(head, value_type).expect("a view loads the value of an inline head")
     }
 }
 

@@ -9,7 +9,8 @@ use crate::keyspace::cold_reads::ColdReads;
 use crate::keyspace::database::{count_after, key_count};
 use crate::keyspace::element_changes::ElementChanges;
 use crate::keyspace::elements::delta::Delta;
-use crate::keyspace::elements::{Elements, Origin, stored_len};
+use crate::keyspace::elements::{Elements, Origin};
+use crate::keyspace::entry::Form;
 use crate::keyspace::meter::Meter;
 use crate::keyspace::past_state::ReadChecks;
 use crate::keyspace::presence::{DatabasePresence, Presence};
@@ -34,6 +35,7 @@ use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, Op, Operation};
 use crate::storage::files::reserved::{FIELD_TIMERS, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::files::summary;
+use crate::storage::files::value_type::ValueType;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
@@ -609,6 +611,13 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(head)
     }
 
+    fn form(&mut self, key: &[u8], value_type: ValueType) -> Result<Form, Stop> {
+        if let Some(form) = Form::of(self.read(key)?.state.entry.as_ref(), value_type) {
+            return Ok(form);
+        }
+        Ok(Form::of_loaded(self.head(key)?.as_ref(), value_type))
+    }
+
     fn elements(&self, id: u64) -> Result<Elements<'_>, Stop> {
         let OpenCollection { cell, is_stored, delta } = &self.cells.collections[&id];
         let Cell { key, version, .. } = &self.cells.all[*cell];
@@ -617,7 +626,7 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn create_elements(&mut self, key: &[u8], ids: &CollectionIds) -> Result<u64, Stop> {
         let is_unused = |id: u64| {
-            id > 0 && !self.cells.collections.contains_key(&id) && stored_len(&self.applied().index(), id) == 0
+            id > 0 && !self.cells.collections.contains_key(&id) && self.applied().index().element_count(id) == 0
         };
         let mut id = ids.next();
         while !is_unused(id) {
@@ -731,10 +740,19 @@ impl KeyspaceView for Overlay<'_, '_> {
         let new_id = value.as_ref().map_or(0, |value| value.kind.collection);
         let added = value.as_ref().map_or(0, |value| value.bytes.len());
         let growth = value.as_ref().map_or(Growth::Shrinks, |value| value.growth);
-        state.is_changed = true;
+        let was_changed = std::mem::replace(&mut state.is_changed, true);
         // A receipt replaces the item that was popped.
         state.has_grown |= growth == Growth::Grows && !key.starts_with(RECEIPTS);
         state.has_shrunk |= growth == Growth::Shrinks;
+        // Each change of an element writes the same head.
+        if was_changed
+            && new_id > 0
+            && let (Some(old), Some(new)) = (&state.entry, &value)
+            && (old.kind, old.expires_at) == (new.kind, new.expires_at)
+        {
+            self.effects.changes = true;
+            return Ok(());
+        }
         state.is_timed |= value.as_ref().is_some_and(|value| value.expires_at > 0);
         state.lease = value.as_ref().and_then(|value| lease_in(value.expires_at)).map(lease_key);
         state.entry = value.map(|NewValue { bytes, expires_at, kind, .. }| KeyEntry {

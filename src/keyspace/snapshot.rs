@@ -5,6 +5,7 @@ use crate::keyspace::cells::Key;
 use crate::keyspace::database::{count_after, key_count, stored_keys};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
+use crate::keyspace::entry::Form;
 use crate::keyspace::meter::DirectMeter;
 use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};
@@ -19,6 +20,8 @@ use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
+use crate::storage::files::value_type::ValueType;
+use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -35,13 +38,52 @@ pub(crate) struct SnapshotView<'a> {
     opened: Option<Box<Opened>>,
 }
 
+/// A key that a command has looked up as a head.
+struct OpenHead {
+    key: Key,
+    entry: Option<KeyEntry>,
+    /// Always empty, apart from its cache.
+    delta: Delta,
+}
+
+impl OpenHead {
+    fn id(&self) -> u64 {
+        self.entry.as_ref().map_or(0, |entry| entry.kind.collection)
+    }
+
+    fn version(&self) -> u64 {
+        self.entry.as_ref().map_or(0, |entry| entry.version)
+    }
+}
+
 /// The collections that a command has opened.
 #[derive(Default)]
 struct Opened {
-    heads: BTreeMap<Key, Option<KeyEntry>>,
-    /// For each id: the key and version of its head, and an empty delta.
-    large: BTreeMap<u64, (Key, u64, Delta)>,
+    heads: SmallVec<[OpenHead; 1]>,
+    /// The positions of all heads but the first. Most commands have no others, and so allocate no map.
+    by_key: BTreeMap<Key, usize>,
+    by_id: BTreeMap<u64, usize>,
     meter: DirectMeter,
+}
+
+impl Opened {
+    fn find(&self, key: &[u8]) -> Option<usize> {
+        if *self.heads.first()?.key == *key { Some(0) } else { self.by_key.get(key).copied() }
+    }
+
+    fn with_id(&self, id: u64) -> &OpenHead {
+        &self.heads[if self.heads[0].id() == id { 0 } else { self.by_id[&id] }]
+    }
+
+    fn add(&mut self, head: OpenHead) -> &OpenHead {
+        let position = self.heads.len();
+        if position > 0 {
+            self.by_key.insert(Arc::clone(&head.key), position);
+            self.by_id.entry(head.id()).or_insert(position);
+        }
+        self.heads.push(head);
+        &self.heads[position]
+    }
 }
 
 impl<'a> SnapshotView<'a> {
@@ -59,9 +101,27 @@ impl<'a> SnapshotView<'a> {
         let Some(Opened { heads, .. }) = self.opened.as_deref().filter(|opened| opened.heads.len() > 1) else {
             return true;
         };
-        let versions: Vec<_> =
-            heads.iter().map(|(key, head)| (&**key, head.as_ref().map_or(0, |head| head.version))).collect();
+        let versions: Vec<_> = heads.iter().map(|head| (&*head.key, head.version())).collect();
         self.values.store.is_unchanged(&versions, None)
+    }
+
+    fn open(&mut self, key: &[u8]) -> Result<&OpenHead, Stop> {
+        let opened = self.opened.get_or_insert_default();
+        if let Some(position) = opened.find(key) {
+            return Ok(&opened.heads[position]);
+        }
+        // An earlier `get` may have seen another state.
+        if self.has_looked_up && opened.heads.is_empty() {
+            return Err(Stop::NeedsExecutor);
+        }
+        self.has_looked_up = true;
+        let mut entry = self.values.store.lookup(key).map(KeyEntry::from);
+        if let Some(head) = &mut entry {
+            load_inline(key, head, |stored| load(self.values, stored))?;
+        }
+        let head_bytes = entry.as_ref().filter(|head| head.kind.is_collection()).map_or(0, |head| head.value.len());
+        opened.meter.charge(1, size_of::<OpenHead>() + head_bytes)?;
+        Ok(opened.add(OpenHead { key: key.into(), entry, delta: Delta::default() }))
     }
 
     /// Allows only one lookup per command, because a second one could see a later state.
@@ -84,33 +144,17 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn head(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
-        let opened = self.opened.get_or_insert_default();
-        if let Some(head) = opened.heads.get(key) {
-            return Ok(head.clone());
-        }
-        // An earlier `get` may have seen another state.
-        if self.has_looked_up && opened.heads.is_empty() {
-            return Err(Stop::NeedsExecutor);
-        }
-        self.has_looked_up = true;
-        let mut head = self.values.store.lookup(key).map(KeyEntry::from);
-        let key = Key::from(key);
-        if let Some(head) = &mut head {
-            load_inline(&key, head, |stored| load(self.values, stored))?;
-            if head.kind.collection > 0 {
-                opened.large.insert(head.kind.collection, (Arc::clone(&key), head.version, Delta::default()));
-            }
-        }
-        let head_bytes = head.as_ref().filter(|head| head.kind.is_collection()).map_or(0, |head| head.value.len());
-        opened.meter.charge(1, head_bytes)?;
-        opened.heads.insert(key, head.clone());
-        Ok(head)
+        Ok(self.open(key)?.entry.clone())
+    }
+
+    fn form(&mut self, key: &[u8], value_type: ValueType) -> Result<Form, Stop> {
+        Ok(Form::of_loaded(self.open(key)?.entry.as_ref(), value_type))
     }
 
     fn elements(&self, id: u64) -> Result<Elements<'_>, Stop> {
-        let (key, version, delta) =
-            self.opened.as_ref().and_then(|opened| opened.large.get(&id)).expect("the id came from a head");
-        Ok(Elements { id, origin: Some(Origin { store: &self.values.store, key, version: *version }), delta })
+        let head = self.opened.as_ref().expect("the id came from a head").with_id(id);
+        let origin = Origin { store: &self.values.store, key: &head.key, version: head.version() };
+        Ok(Elements { id, origin: Some(origin), delta: &head.delta })
     }
 
     fn has_field_timers(&self) -> bool {

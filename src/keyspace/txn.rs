@@ -3,6 +3,7 @@
 
 use crate::keyspace::database::with_key;
 use crate::keyspace::elements::Elements;
+use crate::keyspace::entry::Form;
 use crate::keyspace::guards::guards_of;
 use crate::keyspace::meter::Meter;
 use crate::keyspace::session::SessionWrite;
@@ -98,6 +99,10 @@ pub(crate) trait KeyspaceView {
     /// Like `get`, but all calls see one state, and the value of an inline collection is in memory.
     fn head(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Err(Stop::NeedsExecutor)
+    }
+    /// Returns the form of the collection that `head` finds.
+    fn form(&mut self, key: &[u8], value_type: ValueType) -> Result<Form, Stop> {
+        Ok(Form::of_loaded(self.head(key)?.as_ref(), value_type))
     }
     /// Returns the elements of a collection whose id came from `head` or `create_elements`.
     fn elements(&self, _id: u64) -> Result<Elements<'_>, Stop> {

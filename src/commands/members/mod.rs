@@ -15,6 +15,7 @@ pub(super) mod scan;
 
 use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, FIELD_TAG};
 use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::elements::{ShortKey, join_key};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
@@ -34,13 +35,13 @@ const SMALL_SUBTRAHEND: u64 = 16;
 
 /// The key of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct MemberKey(Vec<u8>);
+pub(super) struct MemberKey(ShortKey);
 
 impl MemberKey {
     pub(super) fn new(name: &[u8]) -> MemberKey {
         let digest = Sha256::digest(name);
         let (kept, rest) = if is_long(name) { (&name[..NAME_PREFIX_BYTES], &digest[..]) } else { (name, &[][..]) };
-        MemberKey([&[TAG], &digest[..HASH_BYTES], kept, rest].concat())
+        MemberKey(join_key([&[TAG], &digest[..HASH_BYTES], kept, rest]))
     }
 
     /// The inverse of [`MemberKey::short_name`].
@@ -48,7 +49,7 @@ impl MemberKey {
         if !is_long(short_name) {
             return MemberKey::new(short_name);
         }
-        MemberKey([&[TAG], &short_name[NAME_PREFIX_BYTES..][..HASH_BYTES], short_name].concat())
+        MemberKey(join_key([&[TAG], &short_name[NAME_PREFIX_BYTES..][..HASH_BYTES], short_name]))
     }
 
     pub(super) fn bytes(&self) -> &[u8] {

@@ -10,6 +10,7 @@
 use crate::commands::arguments::End;
 use crate::commands::members::{Member, MemberKey, Members, NAME_PREFIX_BYTES, is_long, malformed};
 use crate::keyspace::collection::is_copying_cheaper;
+use crate::keyspace::elements::{ShortKey, join_key};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
@@ -56,8 +57,8 @@ fn sortable(score: f64) -> u64 {
 }
 
 #[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
-fn score_key(sortable: u64, short_name: &[u8]) -> Vec<u8> {
-    [&[TAG], &sortable.to_be_bytes()[..], short_name].concat()
+fn score_key(sortable: u64, short_name: &[u8]) -> ShortKey {
+    join_key([&[TAG], &sortable.to_be_bytes(), short_name])
 }
 
 /// Returns the score and the shortened name in a score key.

@@ -17,11 +17,15 @@ impl<'a> Inline<'a> {
         })
     }
 
+    pub(super) fn get(self, key: &[u8]) -> Option<&'a [u8]> {
+        self.iter().find(|(found, _)| is_same(found, key)).map(|(_, value)| value)
+    }
+
     /// Returns a copy in which `key` has this value, or is absent. Returns `None` if that has grown beyond `bytes_max`.
     pub(super) fn with(self, key: &[u8], value: Option<&[u8]>, bytes_max: usize) -> Option<Vec<u8>> {
         let size = |key: &[u8], value: &[u8]| LENGTHS_BYTES + key.len() + value.len();
         let start: usize =
-            self.iter().take_while(|(found, _)| *found != key).map(|(key, value)| size(key, value)).sum();
+            self.iter().take_while(|(found, _)| !is_same(found, key)).map(|(key, value)| size(key, value)).sum();
         let end = start + Inline(&self.0[start..]).iter().next().map_or(0, |(key, value)| size(key, value));
         let bytes = self.0.len() - (end - start) + value.map_or(0, |value| size(key, value));
         if bytes > bytes_max.max(self.0.len()) {
@@ -39,6 +43,11 @@ impl<'a> Inline<'a> {
         out.extend_from_slice(&self.0[end..]);
         Some(out)
     }
+}
+
+/// The last byte tells most keys apart without a call.
+fn is_same(one: &[u8], other: &[u8]) -> bool {
+    one.last() == other.last() && one == other
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ pub(crate) mod window;
 use crate::keyspace::blind::entry_too_large;
 use crate::keyspace::collection::inline::Inline;
 use crate::keyspace::command::check_key;
+use crate::keyspace::entry::Form;
 use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
 use crate::service::fault::Fault;
 use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX, entry_bytes_max};
@@ -67,13 +68,6 @@ impl Element {
             }),
         }
     }
-}
-
-/// How a collection is stored at the moment.
-enum Form {
-    /// Also for a collection that does not exist.
-    Inline(Arc<Vec<u8>>),
-    Large(u64),
 }
 
 /// A handle to a collection, which need not exist: it exists while it has elements. All state is in the transaction, so
@@ -155,12 +149,7 @@ impl Txn<'_> {
 
 impl Collection<'_> {
     fn form(&self, txn: &mut Txn<'_>) -> Result<Form, Stop> {
-        Ok(match txn.view.head(&self.stored_key)?.filter(|head| head.kind.value_type == self.value_type) {
-            Some(KeyEntry { kind: ValueKind { collection: id @ 1.., .. }, .. }) => Form::Large(id),
-            Some(KeyEntry { value: EntryValue::InMemory(bytes), .. }) => Form::Inline(bytes),
-            Some(_) => unreachable!("a view loads the value of an inline head"),
-            None => Form::Inline(Arc::default()),
-        })
+        txn.view.form(&self.stored_key, self.value_type)
     }
 
     /// Returns the number of elements.
@@ -181,8 +170,16 @@ impl Collection<'_> {
     pub(crate) fn get(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<Element>, Stop> {
         txn.charge(1, 0)?;
         match self.form(txn)? {
-            Form::Inline(bytes) => Ok(Inline(&bytes).iter().find(|(found, _)| *found == key).map(Element::inline)),
+            Form::Inline(bytes) => Ok(Inline(&bytes).get(key).map(|value| Element::inline((key, value)))),
             Form::Large(id) => txn.view.elements(id)?.get(key),
+        }
+    }
+
+    pub(crate) fn contains(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<bool, Stop> {
+        txn.charge(1, 0)?;
+        match self.form(txn)? {
+            Form::Inline(bytes) => Ok(Inline(&bytes).get(key).is_some()),
+            Form::Large(id) => txn.view.elements(id)?.contains(key),
         }
     }
 
@@ -344,7 +341,7 @@ impl Collection<'_> {
                     Some(new_bytes) => bytes = new_bytes,
                     None => id = self.enlarge(txn, inline, key, value)?,
                 }
-                inline.iter().find(|(found, _)| *found == key).map(|(_, value)| value.len())
+                inline.get(key).map(<[u8]>::len)
             }
         };
         if before.is_none() && after.is_none() {

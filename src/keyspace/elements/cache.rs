@@ -22,6 +22,15 @@ impl Run {
     }
 }
 
+/// What is known about the index after one entry.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CheckedState {
+    /// The index of that entry. The head had its version then.
+    pub(super) applied: u64,
+    /// The rank of the collection's first element among all keys.
+    pub(super) start: Option<u64>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct StoredCache {
     /// The number of stored elements.

@@ -3,12 +3,15 @@
 //! Each change has a *weight*: +1 if it adds an element, -1 if it removes one. So the rank of a key is its rank among
 //! the stored elements plus the weight of the changes before it.
 
-use crate::keyspace::elements::cache::StoredCache;
+use crate::keyspace::elements::cache::{CheckedState, StoredCache};
 use crate::keyspace::elements::prefix_sums::PrefixSums;
 use crate::keyspace::entry::Key;
+use crate::keyspace::stop::Stop;
 use crate::storage::files::record::{Op, Operation, TypedPut};
+use crate::storage::files::reserved::IdKey;
 use crate::storage::files::value_type::ValueKind;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -16,13 +19,25 @@ use std::sync::Arc;
 /// A block with this many changes is split in two.
 pub(super) const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 
+/// The first bytes of an element's key, padded with zeros. They decide nearly all comparisons.
+type Abbreviation = [u8; 16];
+
+pub(super) fn abbreviate(stored_key: &[u8]) -> Abbreviation {
+    let key = &stored_key[size_of::<IdKey>()..];
+    key.first_chunk().copied().unwrap_or_else(|| {
+        let mut padded = Abbreviation::default();
+        padded[..key.len()].copy_from_slice(key);
+        padded
+    })
+}
+
 /// The state of one element, where it differs from the store.
 #[derive(Clone, Debug)]
 pub(crate) struct ElementChange {
     pub(crate) stored_key: Key,
-    /// The number of stored elements with lesser keys. Only access by rank needs it, and in a large index it costs
-    /// several cache misses.
-    pub(super) stored_rank: OnceCell<u64>,
+    pub(super) abbreviation: Abbreviation,
+    /// The number of stored elements with lesser keys. It is searched only when an access by rank meets this change.
+    pub(super) stored_rank: OnceCell<u32>,
     pub(crate) is_stored: bool,
     /// The number of the run that made it.
     pub(crate) run: u64,
@@ -35,13 +50,10 @@ impl ElementChange {
         i64::from(self.value.is_some()) - i64::from(self.is_stored)
     }
 
-    pub(super) fn stored_rank(&self) -> u64 {
-        *self.stored_rank.get().expect("the changes are ranked before they are searched by rank")
-    }
-
-    /// The number of elements up to and including this one, given the weight of the changes before it.
-    fn end_rank(&self, weight_before: i64) -> u64 {
-        self.stored_rank().strict_add_signed(weight_before) + u64::from(self.value.is_some())
+    #[expect(clippy::big_endian_bytes, reason = "such numbers sort like their bytes")]
+    fn compare(&self, abbreviation: Abbreviation, stored_key: &[u8]) -> Ordering {
+        let order = u128::from_be_bytes(self.abbreviation).cmp(&u128::from_be_bytes(abbreviation));
+        order.then_with(|| (*self.stored_key).cmp(stored_key))
     }
 
     pub(crate) fn op(&self, shrinks: bool) -> Op<'_> {
@@ -66,17 +78,18 @@ pub(crate) struct Delta {
     /// Of the weights of the blocks. Only access by rank needs them, and they last until a block is added or removed.
     sums: OnceCell<PrefixSums>,
     weight: i64,
-    /// Includes the keys of all changes that lack their stored rank.
-    pub(super) unranked: RefCell<Vec<Key>>,
+    pub(super) checked: Cell<Option<CheckedState>>,
     pub(super) stored: RefCell<StoredCache>,
 }
 
 impl Delta {
     /// Returns the block in which a key belongs, and the result of a binary search in it.
     fn find(&self, stored_key: &[u8]) -> (usize, Result<usize, usize>) {
-        let number = self.blocks.partition_point(|block| *block.changes[0].stored_key <= *stored_key).saturating_sub(1);
+        let abbreviation = abbreviate(stored_key);
+        let compare = |change: &ElementChange| change.compare(abbreviation, stored_key);
+        let number = self.blocks.partition_point(|block| compare(&block.changes[0]).is_le()).saturating_sub(1);
         let position = match self.blocks.get(number) {
-            Some(block) => block.changes.binary_search_by(|change| (*change.stored_key).cmp(stored_key)),
+            Some(block) => block.changes.binary_search_by(compare),
             None => Err(0),
         };
         (number, position)
@@ -112,44 +125,42 @@ impl Delta {
         self.sums.get_or_init(|| PrefixSums::new(weights())).sum(count)
     }
 
-    /// Returns the number of blocks whose changes all lie among the first `rank` elements.
-    fn blocks_up_to(&self, rank: u64) -> usize {
-        let mut low = 0;
-        let mut high = self.blocks.len();
-        while low < high {
-            let middle = low.midpoint(high);
-            let block = &self.blocks[middle];
-            let last = block.changes.back().expect("no block is empty");
-            if last.end_rank(self.weight_of_blocks(middle) + block.weight - last.weight()) <= rank {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        low
-    }
-
     /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes.
-    /// All changes must have their stored ranks.
-    pub(super) fn seek(&self, rank: u64) -> (u64, Peekable<impl Iterator<Item = &ElementChange>>) {
-        let skipped = self.blocks_up_to(rank);
-        let mut weight = if skipped == self.blocks.len() { self.weight } else { self.weight_of_blocks(skipped) };
-        let mut changes = self.blocks[skipped..].iter().flat_map(|block| &block.changes).peekable();
-        while let Some(change) = changes.next_if(|change| change.end_rank(weight) <= rank) {
-            weight += change.weight();
+    pub(super) fn seek(
+        &self,
+        rank: u64,
+        stored_rank: impl Fn(&ElementChange) -> Result<u64, Stop>,
+    ) -> Result<(u64, Peekable<impl Iterator<Item = &ElementChange>>), Stop> {
+        // `weight` is that of all changes up to and including this change.
+        let is_passed = |change: &ElementChange, weight: i64| -> Result<bool, Stop> {
+            Ok((stored_rank(change)? + u64::from(change.is_stored)).strict_add_signed(weight) <= rank)
+        };
+        let skipped = partition_point(self.blocks.len(), |number| {
+            let block = &self.blocks[number];
+            is_passed(block.changes.back().expect("no block is empty"), self.weight_of_blocks(number) + block.weight)
+        })?;
+        let mut weight = self.weight;
+        let mut passed = 0;
+        if let Some(Block { changes, .. }) = self.blocks.get(skipped) {
+            weight = self.weight_of_blocks(skipped);
+            partition_point(changes.len(), |position| {
+                let sum = weight + changes.range(passed..=position).map(ElementChange::weight).sum::<i64>();
+                if !is_passed(&changes[position], sum)? {
+                    return Ok(false);
+                }
+                weight = sum;
+                passed = position + 1;
+                Ok(true)
+            })?;
         }
-        (rank.strict_add_signed(-weight), changes)
+        let changes = self.blocks[skipped..].iter().flat_map(|block| &block.changes).skip(passed);
+        Ok((rank.strict_add_signed(-weight), changes.peekable()))
     }
 
     /// Sets the change of a key, or drops it. Returns the previous one.
     pub(crate) fn replace(&mut self, stored_key: &[u8], change: Option<ElementChange>) -> Option<ElementChange> {
         let (number, position) = self.find(stored_key);
         let added = change.as_ref().map_or(0, ElementChange::weight);
-        if let Some(change) = &change
-            && change.stored_rank.get().is_none()
-        {
-            self.note_unranked(&change.stored_key);
-        }
         if self.blocks.is_empty() {
             self.blocks.push(Block::default());
             self.sums.take();
@@ -188,19 +199,6 @@ impl Delta {
         before
     }
 
-    fn note_unranked(&mut self, stored_key: &Key) {
-        // A script may change one element millions of times.
-        if self.unranked.get_mut().len() > 2 * BLOCK_MAX * self.blocks.len() {
-            self.list_unranked();
-        }
-        self.unranked.get_mut().push(Arc::clone(stored_key));
-    }
-
-    fn list_unranked(&mut self) {
-        let unranked = self.iter().filter(|change| change.stored_rank.get().is_none());
-        self.unranked = RefCell::new(unranked.map(|change| Arc::clone(&change.stored_key)).collect());
-    }
-
     /// Drops all changes that a run has made.
     pub(crate) fn drop_run(&mut self, run: u64) {
         for block in &mut self.blocks {
@@ -210,6 +208,19 @@ impl Delta {
         self.blocks.retain(|block| !block.changes.is_empty());
         self.sums.take();
         self.weight = self.blocks.iter().map(|block| block.weight).sum();
-        self.list_unranked();
     }
+}
+
+/// Returns how many of the numbers below `end` pass a test, by a binary search.
+fn partition_point(mut end: usize, mut passes: impl FnMut(usize) -> Result<bool, Stop>) -> Result<usize, Stop> {
+    let mut start = 0_usize;
+    while start < end {
+        let middle = start.midpoint(end);
+        if passes(middle)? {
+            start = middle + 1;
+        } else {
+            end = middle;
+        }
+    }
+    Ok(start)
 }

@@ -7,7 +7,8 @@ mod cache;
 pub(crate) mod delta;
 mod prefix_sums;
 
-use crate::keyspace::elements::delta::{BLOCK_MAX, Delta, ElementChange};
+use crate::keyspace::elements::cache::CheckedState;
+use crate::keyspace::elements::delta::{BLOCK_MAX, Delta, ElementChange, abbreviate};
 use crate::keyspace::entry::{EntryValue, Key};
 use crate::keyspace::stop::Stop;
 use crate::service::replies::reply::{Reply, StoredValue};
@@ -15,6 +16,7 @@ use crate::storage::files::reserved::{IdKey, element_prefix};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
+use smallvec::SmallVec;
 use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
@@ -74,14 +76,23 @@ pub(crate) struct Elements<'a> {
     pub(crate) delta: &'a Delta,
 }
 
-/// Returns the number of stored elements of a collection with keys less than `stored_key`.
-fn stored_rank(index: &IndexGuard<'_>, id: u64, stored_key: &[u8]) -> u64 {
-    index.rank(stored_key) - index.rank(&element_prefix(id))
+/// A key that is built for a lookup. Most need no allocation.
+pub(crate) type ShortKey = SmallVec<[u8; 96]>;
+
+pub(crate) fn join_key<const N: usize>(parts: [&[u8]; N]) -> ShortKey {
+    let mut key = ShortKey::new();
+    for part in parts {
+        key.extend_from_slice(part);
+    }
+    key
 }
 
-/// Returns the number of stored elements of a collection.
-pub(crate) fn stored_len(index: &IndexGuard<'_>, id: u64) -> u64 {
-    stored_rank(index, id, &[&element_prefix(id)[..], &[u8::MAX]].concat())
+/// Consecutive elements.
+enum Part<'a> {
+    /// One element of the delta, with its stored key and its value.
+    Changed(&'a Key, &'a Arc<Vec<u8>>),
+    /// The stored elements with these ranks among the stored ones.
+    Stored(Range<u64>),
 }
 
 impl Elements<'_> {
@@ -90,11 +101,41 @@ impl Elements<'_> {
     fn read<T: Default>(&self, read: impl FnOnce(&IndexGuard<'_>) -> T) -> Result<T, Stop> {
         let Some(Origin { store, key, version }) = self.origin else { return Ok(T::default()) };
         let index = store.index();
-        if index.version(key) == version { Ok(read(&index)) } else { Err(Stop::KeyBusy(Arc::clone(key))) }
+        let applied = store.applied();
+        if self.delta.checked.get().is_none_or(|checked| checked.applied != applied) {
+            let is_current = index.version(key) == version;
+            if !is_current {
+                return Err(Stop::KeyBusy(Arc::clone(key)));
+            }
+            self.delta.checked.set(Some(CheckedState { applied, start: None }));
+        }
+        Ok(read(&index))
     }
 
-    fn stored_key(&self, key: &[u8]) -> Vec<u8> {
-        [&element_prefix(self.id), key].concat()
+    /// Within [`Elements::read`]: returns the rank of the first element among all keys.
+    fn start(&self, index: &IndexGuard<'_>) -> u64 {
+        let mut checked = self.delta.checked.get().expect("the read has checked the head");
+        let start = *checked.start.get_or_insert_with(|| index.rank(&element_prefix(self.id)));
+        self.delta.checked.set(Some(checked));
+        start
+    }
+
+    /// Returns the number of stored elements with lesser keys.
+    fn stored_rank(&self, stored_key: &[u8]) -> Result<u64, Stop> {
+        self.read(|index| index.rank(stored_key) - self.start(index))
+    }
+
+    fn stored_rank_of(&self, change: &ElementChange) -> Result<u64, Stop> {
+        if let Some(rank) = change.stored_rank.get() {
+            return Ok(u64::from(*rank));
+        }
+        let rank = self.stored_rank(&change.stored_key)?;
+        change.stored_rank.get_or_init(|| rank as u32);
+        Ok(rank)
+    }
+
+    fn stored_key(&self, key: &[u8]) -> ShortKey {
+        join_key([&element_prefix(self.id), key])
     }
 
     fn stored_len(&self) -> Result<u64, Stop> {
@@ -102,7 +143,7 @@ impl Elements<'_> {
         if let Some(len) = cache.len {
             return Ok(len);
         }
-        let len = self.read(|index| stored_len(index, self.id))?;
+        let len = self.read(|index| index.element_count(self.id))?;
         cache.len = Some(len);
         Ok(len)
     }
@@ -110,7 +151,7 @@ impl Elements<'_> {
     /// Returns the keys and locations of the stored elements with these ranks, which must exist.
     fn stored_range(&self, ranks: Range<u64>) -> Result<Vec<(Vec<u8>, Located)>, Stop> {
         let found: Vec<_> = self.read(|index| {
-            let before = index.rank(&element_prefix(self.id));
+            let before = self.start(index);
             index
                 .range(before + ranks.start..before + ranks.end)
                 .map(|entry| (entry.key().to_vec(), entry.pin()))
@@ -146,64 +187,76 @@ impl Elements<'_> {
             Some(change) => change.value.clone().map(EntryValue::InMemory),
             None => self.read(|index| index.lookup(&stored_key))?.map(EntryValue::Stored),
         };
-        Ok(value.map(|value| Element { stored_key, value }))
+        Ok(value.map(|value| Element { stored_key: stored_key.to_vec(), value }))
+    }
+
+    pub(super) fn contains(&self, key: &[u8]) -> Result<bool, Stop> {
+        let stored_key = self.stored_key(key);
+        match self.delta.get(&stored_key) {
+            Some(change) => Ok(change.value.is_some()),
+            None => self.read(|index| index.stored_bytes(&stored_key).is_some()),
+        }
     }
 
     pub(super) fn rank(&self, key: &[u8]) -> Result<u64, Stop> {
         let stored_key = self.stored_key(key);
-        let rank = self.read(|index| stored_rank(index, self.id, &stored_key))?;
+        let rank = self.stored_rank(&stored_key)?;
         Ok(rank.strict_add_signed(self.delta.weight_before(&stored_key)))
     }
 
-    /// Gives every change its stored rank.
-    fn rank_changes(&self) -> Result<(), Stop> {
-        let mut unranked = self.delta.unranked.borrow_mut();
-        while let Some(stored_key) = unranked.last() {
-            if let Some(change) = self.delta.get(stored_key).filter(|change| change.stored_rank.get().is_none()) {
-                let rank = self.read(|index| stored_rank(index, self.id, stored_key))?;
-                change.stored_rank.get_or_init(|| rank);
+    /// Passes `count` elements from rank `first` on to `take`. They must exist.
+    fn walk(&self, first: u64, count: u64, mut take: impl FnMut(Part<'_>) -> Result<(), Stop>) -> Result<(), Stop> {
+        if count == 0 {
+            return Ok(());
+        }
+        let stored_rank = |change: &ElementChange| self.stored_rank_of(change);
+        let (mut next_stored, mut changes) = self.delta.seek(first, stored_rank)?;
+        let mut taken = 0;
+        let mut removals = 0;
+        while taken < count {
+            // A script that reads a range again and again must not pass all that it has removed there each time.
+            if removals == BLOCK_MAX {
+                (next_stored, changes) = self.delta.seek(first + taken, stored_rank)?;
+                removals = 0;
             }
-            unranked.pop();
+            let unchanged = match changes.peek() {
+                Some(change) => stored_rank(change)? - next_stored,
+                None => u64::MAX,
+            };
+            if let Some(change) = changes.next_if(|_| unchanged == 0) {
+                if let Some(value) = &change.value {
+                    take(Part::Changed(&change.stored_key, value))?;
+                    taken += 1;
+                } else {
+                    removals += 1;
+                }
+                next_stored += u64::from(change.is_stored);
+                continue;
+            }
+            let size = unchanged.min(count - taken).min(ELEMENTS_PER_LOCK as u64);
+            take(Part::Stored(next_stored..next_stored + size))?;
+            next_stored += size;
+            taken += size;
         }
         Ok(())
     }
 
     /// Returns `count` elements from rank `first` on. They must exist.
     pub(super) fn range(&self, first: u64, count: usize) -> Result<Vec<Element>, Stop> {
-        self.rank_changes()?;
         let mut found = Vec::with_capacity(count);
-        let (mut next_stored, mut changes) = self.delta.seek(if count > 0 { first } else { 0 });
-        let mut removals = 0;
-        while found.len() < count {
-            // A script that reads a range again and again must not pass all that it has removed there each time.
-            if removals == BLOCK_MAX {
-                (next_stored, changes) = self.delta.seek(first + found.len() as u64);
-                removals = 0;
-            }
-            if let Some(change) = changes.next_if(|change| change.stored_rank() == next_stored) {
-                if let Some(value) = &change.value {
-                    found.push(Element {
-                        stored_key: change.stored_key.to_vec(),
-                        value: EntryValue::InMemory(Arc::clone(value)),
-                    });
-                } else {
-                    removals += 1;
+        let element = |(stored_key, located)| Element { stored_key, value: EntryValue::Stored(located) };
+        self.walk(first, count as u64, |part| {
+            match part {
+                Part::Changed(key, value) => {
+                    found.push(Element { stored_key: key.to_vec(), value: EntryValue::InMemory(Arc::clone(value)) })
                 }
-                if change.is_stored {
-                    next_stored += 1;
+                Part::Stored(ranks) if ranks.end - ranks.start == 1 => {
+                    found.push(element(self.stored_at(ranks.start)?))
                 }
-                continue;
+                Part::Stored(ranks) => found.extend(self.stored_range(ranks)?.into_iter().map(element)),
             }
-            let unchanged = changes.peek().map_or(u64::MAX, |change| change.stored_rank() - next_stored);
-            let size = unchanged.min((count - found.len()).min(ELEMENTS_PER_LOCK) as u64);
-            let element = |(stored_key, located)| Element { stored_key, value: EntryValue::Stored(located) };
-            if size == 1 {
-                found.push(element(self.stored_at(next_stored)?));
-            } else {
-                found.extend(self.stored_range(next_stored..next_stored + size)?.into_iter().map(element));
-            }
-            next_stored += size;
-        }
+            Ok(())
+        })?;
         Ok(found)
     }
 
@@ -223,11 +276,18 @@ impl Elements<'_> {
         }
         let length = |located: &Located| located.value_bytes as usize;
         let (stored_rank, length) = match self.delta.stored.borrow().find(&stored_key) {
-            Some((rank, located)) => (OnceCell::from(rank), located.map(length)),
-            None => (OnceCell::new(), self.read(|index| index.lookup(&stored_key).as_ref().map(length))?),
+            Some((rank, located)) => (OnceCell::from(rank as u32), located.map(length)),
+            None => (OnceCell::new(), self.read(|index| index.stored_bytes(&stored_key))?),
         };
         Ok((
-            ElementChange { stored_key: stored_key.into(), stored_rank, is_stored: length.is_some(), run, value },
+            ElementChange {
+                stored_key: stored_key[..].into(),
+                abbreviation: abbreviate(&stored_key),
+                stored_rank,
+                is_stored: length.is_some(),
+                run,
+                value,
+            },
             length,
         ))
     }

@@ -78,6 +78,11 @@ impl Collections {
         self.by_slot.get(&slot).copied().unwrap_or(0)
     }
 
+    /// The number of elements with this id.
+    pub(super) fn len_of(&self, id: u64) -> u64 {
+        self.counts.get(&id).map_or(0, |counts| counts.elements.into())
+    }
+
     /// Whether a head or an element has this id.
     pub(super) fn contains(&self, id: u64) -> bool {
         self.counts.contains_key(&id)

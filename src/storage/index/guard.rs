@@ -23,6 +23,16 @@ impl IndexGuard<'_> {
         self.0.lookup(key)
     }
 
+    /// The stored length of the value of `key`, if the key exists.
+    pub(crate) fn stored_bytes(&self, key: &[u8]) -> Option<usize> {
+        self.0.keydir().get(key).map(|value| value.value_bytes() as usize)
+    }
+
+    /// The number of elements of a collection.
+    pub(crate) fn element_count(&self, id: u64) -> u64 {
+        self.0.keydir().collections().len_of(id)
+    }
+
     /// Number of keys that are less than `key`, including reserved ones.
     pub(crate) fn rank(&self, key: &[u8]) -> u64 {
         self.0.keydir().rank(key)

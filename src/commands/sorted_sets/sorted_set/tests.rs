@@ -2,9 +2,9 @@ use super::*;
 
 #[test]
 fn score_keys_have_their_stored_format() {
-    assert_eq!(score_key(sortable(1.0), b"name"), b"s\xbf\xf0\0\0\0\0\0\0name");
-    assert_eq!(score_key(sortable(-1.0), b""), b"s\x40\x0f\xff\xff\xff\xff\xff\xff");
-    assert_eq!(score_key(sortable(-0.0), b""), b"s\x80\0\0\0\0\0\0\0");
+    assert_eq!(&*score_key(sortable(1.0), b"name"), b"s\xbf\xf0\0\0\0\0\0\0name");
+    assert_eq!(&*score_key(sortable(-1.0), b""), b"s\x40\x0f\xff\xff\xff\xff\xff\xff");
+    assert_eq!(&*score_key(sortable(-0.0), b""), b"s\x80\0\0\0\0\0\0\0");
 }
 
 #[test]
