@@ -3,7 +3,7 @@
 
 use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
-use crate::commands::members::{Member, MemberKey, Members};
+use crate::commands::members::{Member, MemberKey, Members, is_long, short_name_in};
 use crate::commands::numbers::{
     DecimalError, INFINITE, at_least, decimal, digits, integer, parse_double, parse_integer,
 };
@@ -11,6 +11,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::replies::packed::ListShape;
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
@@ -29,13 +30,9 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("hexists", 3, KeySpec::First, READ, |txn, args| Ok(Reply::Int(field(txn, args)?.is_some().into()))),
     Command::new("hstrlen", 3, KeySpec::First, READ, hstrlen),
     Command::new("hlen", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(open(txn, args)?.len(txn)? as i64))),
-    Command::new("hkeys", 2, KeySpec::First, READ, |txn, args| {
-        each_field(txn, args, |field, txn| field.name_reply(txn)).map(Reply::Array)
-    }),
-    Command::new("hvals", 2, KeySpec::First, READ, |txn, args| {
-        each_field(txn, args, Member::payload_reply).map(Reply::Array)
-    }),
-    Command::new("hgetall", 2, KeySpec::First, READ, hgetall),
+    Command::new("hkeys", 2, KeySpec::First, READ, |txn, args| list_fields(txn, args, Listed::Names)),
+    Command::new("hvals", 2, KeySpec::First, READ, |txn, args| list_fields(txn, args, Listed::Values)),
+    Command::new("hgetall", 2, KeySpec::First, READ, |txn, args| list_fields(txn, args, Listed::Both)),
     Command::new("hrandfield", -2, KeySpec::First, READ, hrandfield),
     Command::new("hscan", -3, KeySpec::First, READ, hscan),
 ];
@@ -49,12 +46,34 @@ fn field(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<Option<Member>, Stop> {
     open(txn, args)?.find(txn, &args[2])
 }
 
-fn each_field<T>(
-    txn: &mut Txn<'_>,
-    args: &Args<'_>,
-    convert: fn(Member, &mut Txn<'_>) -> Result<T, Stop>,
-) -> Result<Vec<T>, Stop> {
-    open(txn, args)?.all(txn)?.into_iter().map(|field| convert(field, txn)).collect()
+/// What a reply has of each field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listed {
+    Names,
+    Values,
+    Both,
+}
+
+/// HKEYS, HVALS and HGETALL.
+fn list_fields(txn: &mut Txn<'_>, args: &Args<'_>, listed: Listed) -> CommandResult<'static> {
+    let hash = open(txn, args)?;
+    let every = hash.every(txn)?;
+    let shape = if listed == Listed::Both { ListShape::Map } else { ListShape::Array };
+    let fields = hash.collection.list(txn, every, shape, |list, txn, field| {
+        let name = short_name_in(field.key);
+        if is_long(name) {
+            let (name, value) = Member(field.to_element()).read(txn)?;
+            if listed != Listed::Values {
+                list.push_reply(txn, Reply::Bytes(name.into()))?;
+            }
+            return if listed == Listed::Names { Ok(()) } else { list.push_reply(txn, Reply::Bytes(value.into())) };
+        }
+        if listed != Listed::Values {
+            list.items.push(name);
+        }
+        if listed == Listed::Names { Ok(()) } else { list.push_value(txn, field) }
+    })?;
+    Ok(txn.list_reply(fields))
 }
 
 /// HSET and HMSET. Returns the number of new fields. As in Redis, setting a field to its value counts as a change for
@@ -184,14 +203,6 @@ fn hgetdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn hstrlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::count(field(txn, args)?.map_or(0, |field| field.payload_len(&args[2]))))
-}
-
-fn hgetall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let pairs = each_field(txn, args, |field, txn| {
-        txn.charge_items(0, size_of::<Reply<'_>>() + field.short_name().len())?;
-        Ok((field.name_reply(txn)?, field.payload_reply(txn)?))
-    })?;
-    Ok(Reply::Map(pairs))
 }
 
 fn hrandfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

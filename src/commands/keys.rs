@@ -19,7 +19,8 @@ use crate::peers::cursors::ScanPosition;
 use crate::service::fault::Fault;
 use crate::service::limits::{KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::reads::glob::{Glob, literal_prefix};
-use crate::service::replies::reply::{Reply, WriteResult};
+use crate::service::replies::packed::{ListShape, Mark};
+use crate::service::replies::reply::{PackedList, Reply, WriteResult};
 use crate::storage::files::event_list::EventClass;
 use crate::storage::files::expiry_field::unmark_evictable;
 use crate::storage::files::feature::Feature;
@@ -33,8 +34,8 @@ const SAME_OBJECT: &str = "source and destination objects are the same";
 const FLUSH_KEYS: usize = 1_000;
 /// Bytes of removals in one entry of FLUSHDB. A longer record would not fit on a full disk.
 const FLUSH_BYTES: usize = 16 << 10;
-/// The memory of a listed name and its reply, besides its bytes.
-const NAME_OVERHEAD: usize = 128;
+/// The memory of a listed name that a script has unpacked, besides the packed name.
+const NAME_OVERHEAD: usize = 112;
 /// A page of SCAN ends early once it takes this part of the memory that its run has left.
 const SCAN_MEMORY_PART: usize = 4;
 /// Without COUNT, SCAN in a transaction visits this many keys, since scripts for 0.2.0 may ignore the cursor. It ends
@@ -155,10 +156,6 @@ pub(super) fn scan_count(digits: &[u8]) -> Result<usize, Fault> {
     }
 }
 
-fn names_reply(names: impl IntoIterator<Item = Box<[u8]>>) -> Reply<'static> {
-    Reply::Array(names.into_iter().map(|name| Reply::Bytes(name.into_vec().into())).collect())
-}
-
 /// A pass over the keys in byte order, which collects those that match a pattern.
 struct Listing<'a> {
     prefix: &'a [u8],
@@ -167,8 +164,7 @@ struct Listing<'a> {
     last: Box<[u8]>,
     has_more: bool,
     visited: usize,
-    names: Vec<Box<[u8]>>,
-    name_bytes: usize,
+    names: PackedList,
 }
 
 impl<'a> Listing<'a> {
@@ -179,29 +175,32 @@ impl<'a> Listing<'a> {
             last: after,
             has_more: true,
             visited: 0,
-            names: Vec::new(),
-            name_bytes: 0,
+            names: PackedList::new(ListShape::Array, 0),
         }
     }
 
     /// Visits some more keys, at most `count`.
     fn advance(&mut self, txn: &mut Txn<'_>, count: usize) -> Result<(), Stop> {
-        let (page, has_more) = txn.names(self.prefix, &self.last, count.min(READ_KEYS_MAX))?;
-        self.has_more = has_more;
-        self.visited += page.len();
-        self.last = page.last().cloned().unwrap_or_default();
         let before = self.memory();
-        for name in page {
-            if self.glob.matches(&name) {
-                self.name_bytes += name.len();
-                self.names.push(name);
+        let start = self.names.end();
+        let mut left = 0;
+        self.has_more = txn.copy_names(self.prefix, &self.last, count.min(READ_KEYS_MAX), &mut |name| {
+            self.names.push(name);
+            left += 1;
+        })?;
+        self.visited += left;
+        self.names.retain(start, |name| {
+            left -= 1;
+            if left == 0 {
+                self.last = name.into();
             }
-        }
+            self.glob.matches(name)
+        });
         txn.charge_items(0, self.memory() - before)
     }
 
     fn memory(&self) -> usize {
-        self.name_bytes + self.names.len() * NAME_OVERHEAD
+        self.names.bytes() + self.names.count() * NAME_OVERHEAD
     }
 }
 
@@ -212,11 +211,12 @@ pub(super) fn keys<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     while listing.has_more {
         clock.check_time()?;
         listing.advance(txn, usize::MAX)?;
-        if listing.name_bytes + listing.names.len() * size_of::<Box<[u8]>>() > NAMES_BYTES_MAX {
+        if listing.names.bytes() > NAMES_BYTES_MAX {
             txn.require_executor()?;
         }
     }
-    Ok(names_reply(listing.names))
+    listing.names.shrink();
+    Ok(txn.list_reply(listing.names))
 }
 
 pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -250,7 +250,7 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     let memory_max = txn.meter().map_or(0, |meter| meter.memory_left() / SCAN_MEMORY_PART);
     while listing.has_more
         && listing.visited < count
-        && listing.names.len() < enough_names
+        && listing.names.count() < enough_names
         && listing.memory() < memory_max
     {
         listing.advance(txn, enough_names.min(count - listing.visited))?;
@@ -269,22 +269,22 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 fn scan_reply(
     txn: &mut Txn<'_>,
     next: u64,
-    names: Vec<Box<[u8]>>,
+    mut names: PackedList,
     wanted_type: Option<&[u8]>,
 ) -> CommandResult<'static> {
-    let mut kept = Vec::with_capacity(names.len());
-    for name in names {
-        let is_wanted = match wanted_type {
-            Some(wanted) => {
-                txn.listed_type(&name)?.is_some_and(|found| wanted.eq_ignore_ascii_case(found.name().as_bytes()))
+    if let Some(wanted) = wanted_type {
+        let mut lookups = Ok(());
+        names.retain(Mark::default(), |name| match txn.listed_type(name) {
+            Ok(found) => found.is_some_and(|found| wanted.eq_ignore_ascii_case(found.name().as_bytes())),
+            Err(stop) => {
+                lookups = Err(stop);
+                false
             }
-            None => true,
-        };
-        if is_wanted {
-            kept.push(name);
-        }
+        });
+        lookups?;
     }
-    Ok(Reply::Array(vec![Reply::bytes(next.to_string()), names_reply(kept)]))
+    names.shrink();
+    Ok(Reply::Array(vec![Reply::bytes(next.to_string()), txn.list_reply(names)]))
 }
 
 pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {

@@ -108,13 +108,19 @@ pub(crate) fn timeout_seconds(text: &[u8]) -> Result<Option<Duration>, Fault> {
     Ok((milliseconds > 0.0).then(|| Duration::from_millis(milliseconds as u64)))
 }
 
+/// Returns the integer that has the text of a double, if there is one.
+pub(crate) fn whole_number(number: f64) -> Option<i64> {
+    let whole = number as i64;
+    ((whole as f64).to_bits() == number.to_bits() && whole.unsigned_abs() <= 1 << 62).then_some(whole)
+}
+
 /// Formats a double with the fewest digits that identify it. It has an exponent where Redis 7.2 writes one.
 pub(crate) fn double_text(number: f64) -> String {
     if !number.is_finite() || number == 0.0 {
         return number.to_string().to_lowercase();
     }
-    if number == number.trunc() && number.abs() <= (1_u64 << 62) as f64 {
-        return (number as i64).to_string();
+    if let Some(whole) = whole_number(number) {
+        return whole.to_string();
     }
     let scientific = format!("{number:e}");
     let (digits, exponent) = scientific.split_once('e').expect("the format has an exponent");

@@ -5,13 +5,14 @@ use crate::commands::arguments::{COUNTED_KEYS, NEGATIVE_LIMIT, NO_NUMKEYS};
 use crate::commands::errors::SYNTAX;
 use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
-use crate::commands::members::{Member, MemberKey, Members, is_long, smallest_first};
+use crate::commands::members::{Member, MemberKey, Members, is_long, short_name_in, smallest_first};
 use crate::commands::numbers::{at_least, parse_integer, pop_count};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::replies::reply::Reply;
+use crate::service::replies::packed::{Item, ListShape};
+use crate::service::replies::reply::{PackedList, Reply};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::value_type::ValueType;
 use std::collections::BTreeMap;
@@ -29,9 +30,7 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("scard", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(open(txn, &args[1])?.len(txn)? as i64))),
     Command::new("sismember", 3, KeySpec::First, READ, |txn, args| contains(&open(txn, &args[1])?, txn, &args[2])),
     Command::new("smismember", -3, KeySpec::First, READ, smismember),
-    Command::new("smembers", 2, KeySpec::First, READ, |txn, args| {
-        open(txn, &args[1])?.all(txn).and_then(|all| set_reply(txn, &all))
-    }),
+    Command::new("smembers", 2, KeySpec::First, READ, smembers),
     Command::new("srandmember", -2, KeySpec::First, READ, |txn, args| random_members(txn, args, ValueType::Set, None)),
     Command::new("sscan", -3, KeySpec::First, READ, sscan),
     Command::new("sunion", -2, KeySpec::All, READ, |txn, args| combine(txn, args, union)),
@@ -69,12 +68,34 @@ fn replies(names: Vec<Vec<u8>>) -> Vec<Reply<'static>> {
     names.into_iter().map(|name| Reply::Bytes(name.into())).collect()
 }
 
-fn set_reply(txn: &mut Txn<'_>, members: &[Member]) -> CommandResult<'static> {
-    // Only short names can be integers.
-    if !members.iter().any(|member| is_long(member.short_name())) {
-        return names(txn, members).map(replies).map(Reply::Set);
+/// Converts names into a reply, in the order of [`sort_integers`].
+fn set_reply(txn: &Txn<'_>, mut names: PackedList) -> Reply<'static> {
+    let integer = |item: Item<'_>| if let Item::Bytes(name) = item { parse_integer(name) } else { None };
+    let numbers: Option<Vec<i64>> =
+        if names.count() <= SORTED_INTEGERS_MAX { names.iter().map(integer).collect() } else { None };
+    if let Some(mut numbers) = numbers {
+        numbers.sort_unstable();
+        names = PackedList::new(ListShape::Set, names.bytes());
+        for number in numbers {
+            names.push(itoa::Buffer::new().format(number).as_bytes());
+        }
     }
-    members.iter().map(|member| member.clone().into_name_reply(txn, 0)).collect::<Result<_, _>>().map(Reply::Set)
+    txn.list_reply(names)
+}
+
+fn smembers<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let set = open(txn, &args[1])?;
+    let every = set.every(txn)?;
+    let names = set.collection.list(txn, every, ListShape::Set, |list, txn, member| {
+        let name = short_name_in(member.key);
+        if is_long(name) {
+            let name = Member(member.to_element()).into_name_reply(txn, 0)?;
+            return list.push_reply(txn, name);
+        }
+        list.items.push(name);
+        Ok(())
+    })?;
+    Ok(set_reply(txn, names))
 }
 
 /// Adds a member unless it exists, and returns whether it is new.
@@ -172,12 +193,12 @@ type SetOperation = fn(&mut Txn<'_>, &[&Members<'_>]) -> Result<Vec<Member>, Sto
 fn union(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
     let mut members = BTreeMap::new();
     for set in sets {
-        set.visit(txn, |txn, member| {
-            if !members.contains_key(member.key()) {
-                member.keep(txn)?;
-                members.insert(member.key().to_vec(), member);
+        let every = set.every(txn)?;
+        set.collection.visit(txn, every, |txn, member| {
+            if !members.contains_key(member.key) {
+                members.insert(member.key.to_vec(), Member::keep(txn, &member)?);
             }
-            Ok(())
+            Ok(true)
         })?;
     }
     Ok(members.into_values().collect())
@@ -186,9 +207,8 @@ fn union(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> 
 fn intersection(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
     let sets = smallest_first(txn, sets.to_vec(), |set| set)?;
     let mut members = Vec::new();
-    Members::intersect(txn, &sets, |txn, mut found| {
-        found[0].keep(txn)?;
-        members.extend(found.pop());
+    Members::intersect(txn, &sets, |txn, member| {
+        members.push(Member::keep(txn, &member)?);
         Ok(true)
     })?;
     Ok(members)
@@ -198,7 +218,16 @@ fn intersection(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>,
 fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> CommandResult<'static> {
     let sets = open_all(txn, args.from(1))?;
     let members = operation(txn, &sets.iter().collect::<Vec<_>>())?;
-    set_reply(txn, &members)
+    let short_members = members.iter().filter(|member| !is_long(member.short_name()));
+    let mut names = PackedList::new(ListShape::Set, short_members.map(|member| member.key().len()).sum());
+    for member in members {
+        if is_long(member.short_name()) {
+            names.push_other(member.into_name_reply(txn, 0)?);
+        } else {
+            names.push(member.short_name());
+        }
+    }
+    Ok(set_reply(txn, names))
 }
 
 /// SUNIONSTORE, SINTERSTORE and SDIFFSTORE.

@@ -3,7 +3,7 @@
 use crate::commands::arguments::End;
 use crate::commands::errors::SYNTAX;
 use crate::commands::lists::List;
-use crate::commands::members::Members;
+use crate::commands::members::{Member, Members};
 use crate::commands::numbers::{integer, parse_double};
 use crate::commands::sets;
 use crate::commands::sorted_sets::SortedSet;
@@ -205,7 +205,9 @@ impl<'a> Source<'a> {
 
     fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Vec<u8>>, Stop> {
         match self {
-            Source::Set(set) => set.range(txn, ranks)?.iter().map(|member| member.name(txn)).collect(),
+            Source::Set(set) => {
+                set.collection.range(txn, ranks)?.into_iter().map(|element| Member(element).name(txn)).collect()
+            }
             Source::SortedSet(set) => {
                 Ok(set.ranked(txn)?.range(txn, ranks)?.into_iter().map(|member| member.name).collect())
             }

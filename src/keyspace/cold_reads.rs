@@ -2,7 +2,6 @@
 //! commands of the executor. So the run usually ends without effect, and is repeated once its values are loaded.
 
 use crate::keyspace::key_source::KeySource;
-use crate::storage::index::state::Located;
 use crate::storage::index::value_pages::ValuePages;
 use std::time::Duration;
 
@@ -49,11 +48,10 @@ impl ColdReads {
     }
 
     /// Returns whether the run may read this value. After one refusal, all values are refused and only collected.
-    pub(crate) fn admit(&mut self, key: &[u8], located: &Located, source: &dyn KeySource) -> bool {
+    pub(crate) fn admit(&mut self, pages: ValuePages, source: &dyn KeySource) -> bool {
         if !self.may_end_run {
             return true;
         }
-        let pages = ValuePages::of(key, located);
         if self.has_ended_run() {
             self.collect(pages, source);
             return false;

@@ -23,23 +23,31 @@ pub(super) fn with_key<'a>(mut operation: Operation<'a>, stored_key: &'a [u8]) -
 /// Returns the first stored keys after `after` that start with `prefix`, which selects the database: at most `limit`,
 /// of about `bytes_max`.
 pub(crate) fn stored_keys(store: &Store, prefix: &[u8], after: &[u8], limit: usize, bytes_max: usize) -> Names {
-    if !is_reserved(prefix) {
-        let page = store.scan(prefix, after, limit, bytes_max, true);
-        return (page.entries.into_iter().map(|(key, _)| key).collect(), page.more);
-    }
-    let index = store.index();
-    let first = index.rank(prefix.max(after));
     let mut keys = Vec::new();
+    let has_more = copy_keys(store, prefix, after, limit, bytes_max, &mut |key| keys.push(key.into()));
+    (keys, has_more)
+}
+
+/// Like [`stored_keys`], but lends the keys to `copy`, under the lock of the index. Returns whether more follow.
+pub(super) fn copy_keys(
+    store: &Store,
+    prefix: &[u8],
+    after: &[u8],
+    limit: usize,
+    bytes_max: usize,
+    copy: &mut dyn FnMut(&[u8]),
+) -> bool {
+    let mut count = 0;
     let mut bytes = 0;
-    for entry in index.range(first..u64::MAX).skip_while(|entry| entry.key() == after) {
-        let is_match = entry.key().starts_with(prefix);
-        if !is_match || keys.len() >= limit.max(1) || bytes >= bytes_max {
-            return (keys, is_match);
+    store.visit_keys(prefix, after, |key| {
+        count += 1;
+        bytes += size_of::<Box<[u8]>>() + key.len();
+        let fits = count == 1 || (count <= limit && bytes <= bytes_max);
+        if fits {
+            copy(key);
         }
-        bytes += entry.key().len();
-        keys.push(entry.key().into());
-    }
-    (keys, false)
+        fits
+    })
 }
 
 /// Returns the number of keys that [`stored_keys`] would find without limits.

@@ -4,7 +4,7 @@
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::stop::Stop;
 use crate::runtime::grants::run::{self, COMMAND_BYTES_MIN, RunMemory};
-use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
+use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX, DIRECT_READ_TIME_MAX};
 use crate::service::session::SharedState;
 use std::cell::Cell;
 use std::time::Duration;
@@ -19,11 +19,27 @@ const IN_STEPS: &str = "or work in steps: use smaller ranges, or SCAN, HSCAN, SS
 /// bounds their memory.
 #[derive(Debug, Default)]
 pub(crate) struct DirectMeter {
+    /// The elements that the read may have kept.
     elements: usize,
     bytes: usize,
+    visits: usize,
+    /// Starts after many visits, so that short reads read no clock.
+    budget: Option<CpuBudget>,
 }
 
 impl DirectMeter {
+    /// Counts elements that take time, but no memory.
+    pub(crate) fn count_visits(&mut self, count: usize) -> Result<(), Stop> {
+        self.visits = self.visits.saturating_add(count);
+        let is_long = self.visits > DIRECT_READ_ELEMENTS_MAX
+            && self.budget.get_or_insert_with(|| CpuBudget::new(DIRECT_READ_TIME_MAX)).is_used_up();
+        if is_long { Err(Stop::NeedsExecutor) } else { Ok(()) }
+    }
+
+    pub(crate) fn kept_bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.elements = self.elements.saturating_add(elements);
         self.bytes = self.bytes.saturating_add(bytes);
@@ -94,6 +110,11 @@ impl Meter {
     /// Returns the bytes that have been charged, for [`Meter::rewind`].
     pub(crate) fn working(&self) -> usize {
         self.working
+    }
+
+    /// Returns the memory of the run, apart from the heap of a script.
+    pub(crate) fn kept_bytes(&self) -> usize {
+        self.held - self.heap + self.working
     }
 
     /// Notes that all has been freed that was charged since [`Meter::working`] returned this number.

@@ -17,7 +17,7 @@ use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, changed_keys, used_keys};
 use crate::keyspace::txn::{
-    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, Names, NewValue, Reason, Stop,
+    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, NewValue, Reason, Stop,
 };
 use crate::replica::time::ClockSample;
 use crate::service::budgets::senders::{ConnectionId, Senders};
@@ -39,6 +39,7 @@ use crate::storage::files::value_type::ValueType;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
+use crate::storage::index::value_pages::ValuePages;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -686,6 +687,10 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.meter.charge(elements, bytes)
     }
 
+    fn kept_bytes(&self) -> usize {
+        self.meter.kept_bytes()
+    }
+
     fn check_reads(&mut self) -> Result<(), Stop> {
         let source = &*self.base.source;
         let run_time = source.run_time();
@@ -718,11 +723,16 @@ impl KeyspaceView for Overlay<'_, '_> {
         let mut is_admitted = true;
         if located.is_pieced() {
             for piece in self.applied().pieces(located, range.clone()) {
-                is_admitted &= cold_reads.admit(&piece.key, &piece.located, self.base.source);
+                is_admitted &= cold_reads.admit(ValuePages::of(&piece.key, &piece.located), self.base.source);
             }
         } else {
-            is_admitted = cold_reads.admit(key, located, self.base.source);
+            is_admitted = cold_reads.admit(ValuePages::of(key, located), self.base.source);
         }
+        if is_admitted { Ok(()) } else { Err(self.end_run(Reason::ColdValue)) }
+    }
+
+    fn admit_pages(&self, pages: &dyn Fn() -> ValuePages) -> Result<(), Stop> {
+        let is_admitted = self.cold_reads.borrow_mut().admit(pages(), self.base.source);
         if is_admitted { Ok(()) } else { Err(self.end_run(Reason::ColdValue)) }
     }
 
@@ -881,7 +891,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(())
     }
 
-    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
+    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize, copy: &mut dyn FnMut(&[u8])) -> Result<bool, Stop> {
         self.anchor().is_timed = true;
         let database = split_database(prefix).map_or(0, |(database, _)| database);
         let (presence, source) = self.presence(database);
@@ -889,7 +899,10 @@ impl KeyspaceView for Overlay<'_, '_> {
         let (names, more) = presence.names(prefix, after, limit, NAMES_BYTES_MAX, stored);
         self.note_read_without_cell();
         self.meter.charge(names.len(), 0)?;
-        Ok((names, more))
+        for name in names {
+            copy(&name);
+        }
+        Ok(more)
     }
 
     fn count_after(&self, prefix: &[u8], after: &[u8]) -> Result<u64, Stop> {

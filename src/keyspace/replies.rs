@@ -4,7 +4,7 @@ use crate::keyspace::txn::{CommandResult, Reason, Stop, Txn};
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX};
 use crate::service::replies::fields::split_fields;
 use crate::service::replies::format::{pin_fields, reply_too_long, unreadable};
-use crate::service::replies::reply::{Reply, StoredShape, StoredValue};
+use crate::service::replies::reply::{PackedList, Reply, StoredShape, StoredValue};
 use crate::service::replies::streamed::PINNED_BYTES_MIN;
 
 impl Txn<'_> {
@@ -35,6 +35,11 @@ impl Txn<'_> {
             StoredShape::Bytes => Ok(Reply::Bytes(value.into())),
             StoredShape::Fields => self.fields_reply(&value),
         }
+    }
+
+    /// Converts a list into a reply. Scripts take no packed lists.
+    pub(crate) fn list_reply(&self, list: PackedList) -> Reply<'static> {
+        if self.is_in_script { list.unpack() } else { Reply::Packed(list) }
     }
 
     /// Returns the array of the fields in a value.

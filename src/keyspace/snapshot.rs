@@ -2,13 +2,13 @@
 //! the encoder copies the values later.
 
 use crate::keyspace::cells::Key;
-use crate::keyspace::database::{count_after, key_count, stored_keys};
+use crate::keyspace::database::{copy_keys, count_after, key_count};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
 use crate::keyspace::entry::Form;
 use crate::keyspace::meter::DirectMeter;
 use crate::keyspace::session::SessionWrite;
-use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};
+use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
 use crate::replica::time::ClockSample;
@@ -174,6 +174,14 @@ impl KeyspaceView for SnapshotView<'_> {
         self.opened.get_or_insert_default().meter.charge(elements, bytes)
     }
 
+    fn count_visits(&mut self, count: usize) -> Result<(), Stop> {
+        self.opened.get_or_insert_default().meter.count_visits(count)
+    }
+
+    fn kept_bytes(&self) -> usize {
+        self.opened.as_ref().map_or(0, |opened| opened.meter.kept_bytes())
+    }
+
     fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         if self.opened.is_some() {
             return self.head(key);
@@ -213,8 +221,8 @@ impl KeyspaceView for SnapshotView<'_> {
         if let Some(Outcome::Transacted(done)) = self.supplied.take() { Ok(*done) } else { Err(Stop::NeedsExecutor) }
     }
 
-    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
-        Ok(stored_keys(&self.values.store, prefix, after, limit, NAMES_BYTES_MAX))
+    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize, copy: &mut dyn FnMut(&[u8])) -> Result<bool, Stop> {
+        Ok(copy_keys(&self.values.store, prefix, after, limit, NAMES_BYTES_MAX, copy))
     }
 
     fn count_after(&self, prefix: &[u8], after: &[u8]) -> Result<u64, Stop> {

@@ -24,6 +24,7 @@ use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, MAX_VALUE, Op, Op
 use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease_in, lease_key, session_key};
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::state::Located;
+use crate::storage::index::value_pages::ValuePages;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -85,6 +86,10 @@ pub(crate) trait KeyspaceView {
     fn admit_read(&self, _stored: &StoredValue<'_>) -> Result<(), Stop> {
         Ok(())
     }
+    /// Like `admit_read`, for the pages of several values.
+    fn admit_pages(&self, _pages: &dyn Fn() -> ValuePages) -> Result<(), Stop> {
+        Ok(())
+    }
     fn put(&mut self, _key: &[u8], _value: Option<NewValue>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -137,6 +142,14 @@ pub(crate) trait KeyspaceView {
     fn charge(&mut self, _elements: usize, _bytes: usize) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
+    /// Like `charge`, for elements that the command does not keep.
+    fn count_visits(&mut self, count: usize) -> Result<(), Stop> {
+        self.charge(count, 0)
+    }
+    /// Returns the memory that has been charged so far.
+    fn kept_bytes(&self) -> usize {
+        0
+    }
     fn meter(&mut self) -> Result<&mut Meter, Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -159,7 +172,13 @@ pub(crate) trait KeyspaceView {
     fn depend_on_lease(&mut self, _key: &[u8]) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn names(&mut self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Names, Stop> {
+    fn names(
+        &mut self,
+        _prefix: &[u8],
+        _after: &[u8],
+        _limit: usize,
+        _copy: &mut dyn FnMut(&[u8]),
+    ) -> Result<bool, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn count_after(&self, _prefix: &[u8], _after: &[u8]) -> Result<u64, Stop> {
@@ -642,20 +661,32 @@ impl<'t> Txn<'t> {
     /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they are long.
     /// Outside a MULTI or a script, other keys may appear before the command commits.
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
+        let mut names = Vec::new();
+        let has_more = self.copy_names(prefix, after, limit, &mut |name| names.push(name.into()))?;
+        Ok((names, has_more))
+    }
+
+    /// Like [`Txn::names`], but lends each name to `copy`, which may run under the lock of the index.
+    pub(crate) fn copy_names(
+        &mut self,
+        prefix: &[u8],
+        after: &[u8],
+        limit: usize,
+        copy: &mut dyn FnMut(&[u8]),
+    ) -> Result<bool, Stop> {
         self.require(Need::ReadAll(prefix))?;
         if self.database == 0 {
             if is_reserved(prefix) && !self.is_system {
-                return Ok(Names::default());
+                return Ok(false);
             }
             self.note_listing(prefix)?;
-            return self.view.names(prefix, after, limit);
+            return self.view.names(prefix, after, limit, copy);
         }
         let stored_prefix = self.stored_key(prefix)?;
         let stored_after = self.stored_key(after)?;
         self.note_listing(&stored_prefix)?;
-        let (keys, more) = self.view.names(&stored_prefix, &stored_after, limit)?;
         let name_start = stored_prefix.len() - prefix.len();
-        Ok((keys.iter().map(|key| key[name_start..].into()).collect(), more))
+        self.view.names(&stored_prefix, &stored_after, limit, &mut |key| copy(&key[name_start..]))
     }
 
     /// Estimates how many keys [`Txn::names`] would find without a limit. The number is not validated, and ignores the

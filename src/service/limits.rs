@@ -57,10 +57,12 @@ pub(super) fn cache_bytes(bytes_max: usize) -> usize {
 
 /// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
-/// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread
+/// A read that keeps more elements or copies more bytes than this runs in the executor, so that a client's thread
 /// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
+/// A read that takes more processor time moves to the executor too, where `--command-time` bounds it.
+pub(crate) const DIRECT_READ_TIME_MAX: Duration = Duration::from_millis(20);
 /// The most memory that such a read takes, with its reply.
 pub(crate) const READ_STEP_BYTES: usize = 5 << 20;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.

@@ -89,3 +89,17 @@ fn random_members_come_from_the_whole_collection() {
         assert_eq!(drawn.len(), 20, "{command}");
     }
 }
+
+#[test]
+fn a_remembered_count_belongs_to_one_applied_value() {
+    let node = MemoryNode::start();
+    let mut redis = node.redis();
+    for round in 0..3 {
+        let changes = [0, 1].map(|number| format!("PFADD visitors {round}-{number}"));
+        let replies = redis.transact(&[changes[0].as_str(), "PFCOUNT visitors", &changes[1], "PFCOUNT visitors"]);
+        assert_eq!(replies, Reply::List([1, 2 * round + 1, 1, 2 * round + 2].map(Reply::Number).into()));
+        for _ in 0..2 {
+            assert_eq!(redis.run("PFCOUNT visitors"), Reply::Number(2 * round + 2));
+        }
+    }
+}

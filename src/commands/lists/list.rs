@@ -2,7 +2,7 @@
 
 use crate::commands::arguments::End;
 use crate::commands::lists::position::Position;
-use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::collection::{Collection, Element, Visit};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::storage::files::value_type::ValueType;
 use std::ops::Range;
@@ -89,18 +89,16 @@ impl<'a> List<'a> {
         from: End,
         count: u64,
     ) -> Result<Vec<u64>, Stop> {
-        let mut cursor = self.0.cursor(ranks.clone(), from == End::Last);
         let mut found = Vec::new();
         let mut visited = 0;
-        while (found.len() as u64) < count
-            && let Some(item) = cursor.next(txn)?
-        {
-            if item.len() == wanted.len() && txn.briefly(|txn| item.value(txn))? == wanted {
-                txn.charge_items(0, size_of::<u64>() + size_of::<Range<u64>>())?;
+        self.0.visit(txn, Visit::search(ranks.clone()).reversed_if(from == End::Last), |txn, mut item| {
+            if item.len() == wanted.len() && *item.value(txn)? == *wanted {
+                txn.charge(1, size_of::<u64>() + size_of::<Range<u64>>())?;
                 found.push(from.slice(ranks.clone(), visited..visited + 1).start);
             }
             visited += 1;
-        }
+            Ok((found.len() as u64) < count)
+        })?;
         Ok(found)
     }
 

@@ -16,10 +16,11 @@ use crate::commands::arguments::{COUNTED_KEYS, Indexes, KEYS_BEFORE_TIMEOUT, Mul
 use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{at_least, integer, pop_count, timeout_seconds};
 use crate::keyspace::args::{Args, OptionReader};
-use crate::keyspace::collection::Element;
+use crate::keyspace::collection::{Element, ListReply, Visit};
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::replies::packed::ListShape;
 use crate::service::replies::reply::Reply;
 use std::ops::Range;
 
@@ -209,7 +210,8 @@ fn lrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let indexes = Indexes::parse(&args[2], &args[3])?;
     let list = List::open(txn, &args[1])?;
     let ranks = indexes.ranks(list.0.len(txn)?);
-    list.0.range(txn, ranks).map(items_reply)
+    let items = list.0.list(txn, Visit::all(ranks), ListShape::Array, ListReply::push_value)?;
+    Ok(txn.list_reply(items))
 }
 
 fn lpos<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

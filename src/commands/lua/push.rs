@@ -91,6 +91,7 @@ impl<'a> Stack<'a> {
                 Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
                     self.push_list(pairs.len(), |at| self.push_flat(&mut pairs[at..=at], resp3));
                 }
+                Reply::Packed(_) => unreachable!("a script gets unpacked replies"),
                 Reply::Stored(_) | Reply::StoredFields(_) | Reply::Pinned(_) | Reply::PinnedFields(_) => {
                     unreachable!("a script gets detached replies")
                 }

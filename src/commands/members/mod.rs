@@ -14,7 +14,7 @@ pub(super) mod random;
 pub(super) mod scan;
 
 use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, FIELD_TAG};
-use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::collection::{Collection, Element, Lent, Visit};
 use crate::keyspace::elements::{ShortKey, join_key};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
@@ -22,7 +22,6 @@ use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 pub(super) const TAG: u8 = FIELD_TAG;
 const HASH_BYTES: usize = 6;
@@ -67,6 +66,11 @@ pub(super) fn is_long(name: &[u8]) -> bool {
     name.len() >= SHORTENED_BYTES
 }
 
+/// Returns the name in the key of a member, shortened if it is long.
+pub(super) fn short_name_in(key: &[u8]) -> &[u8] {
+    &key[1 + HASH_BYTES..]
+}
+
 fn member_value(name: &[u8], payload: &[u8]) -> Vec<u8> {
     if is_long(name) { [&(name.len() as u32).to_le_bytes(), name, payload].concat() } else { payload.to_vec() }
 }
@@ -92,12 +96,14 @@ impl Member {
     }
 
     pub(super) fn short_name(&self) -> &[u8] {
-        &self.key()[1 + HASH_BYTES..]
+        short_name_in(self.key())
     }
 
-    /// Counts the memory of a member that was only visited, and is now collected.
-    pub(super) fn keep(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
-        txn.charge_items(1, 2 * self.key().len())
+    /// Collects a visited member, and counts its memory.
+    pub(super) fn keep(txn: &mut Txn<'_>, element: &Lent<'_>) -> Result<Member, Stop> {
+        txn.charge(1, 0)?;
+        txn.charge_items(1, 2 * element.key.len())?;
+        Ok(Member(element.to_element()))
     }
 
     /// Returns the name and the payload.
@@ -189,43 +195,23 @@ impl<'a> Members<'a> {
         self.get(txn, MemberKey::new(name).bytes())
     }
 
-    pub(super) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Member>, Stop> {
-        Ok(self.collection.range(txn, ranks)?.into_iter().map(Member).collect())
+    /// Returns a visit of all members. Those of an inline collection come in the order in which they were added.
+    pub(super) fn every(&self, txn: &mut Txn<'_>) -> Result<Visit, Stop> {
+        Ok(Visit::as_added(self.len(txn)?, TAG))
     }
 
-    /// Returns the members of an inline collection, in the order in which they were added.
-    fn inline(&self, txn: &mut Txn<'_>) -> Result<Option<Vec<Member>>, Stop> {
-        let Some(elements) = self.collection.inline_elements(txn)? else { return Ok(None) };
-        let members = elements.into_iter().filter(|element| element.key()[0] == TAG).map(Member);
-        Ok(Some(members.collect()))
-    }
-
-    /// Returns all members. Those of an inline collection come in the order in which they were added.
+    /// Returns all members, in the order of [`Members::every`].
     pub(super) fn all(&self, txn: &mut Txn<'_>) -> Result<Vec<Member>, Stop> {
-        if let Some(members) = self.inline(txn)? {
-            return Ok(members);
-        }
-        let len = self.len(txn)?;
-        self.range(txn, 0..len)
-    }
-
-    /// Visits the members in the order of [`Members::all`], with few of them in memory at a time.
-    pub(super) fn visit(
-        &self,
-        txn: &mut Txn<'_>,
-        mut visit: impl FnMut(&mut Txn<'_>, Member) -> Result<(), Stop>,
-    ) -> Result<(), Stop> {
-        if let Some(members) = txn.briefly(|txn| self.inline(txn))? {
-            for member in members {
-                visit(txn, member)?;
-            }
-            return Ok(());
-        }
-        let mut cursor = self.collection.cursor(0..self.len(txn)?, false);
-        while let Some(element) = cursor.next(txn)? {
-            visit(txn, Member(element))?;
-        }
-        Ok(())
+        let every = self.every(txn)?;
+        txn.charge(every.count(), 0)?;
+        txn.charge_items(every.count(), 0)?;
+        let mut members = Vec::with_capacity(every.count());
+        self.collection.visit(txn, every, |txn, element| {
+            txn.charge_items(0, element.key.len())?;
+            members.push(Member(element.to_element()));
+            Ok(true)
+        })?;
+        Ok(members)
     }
 
     /// Adds the member `name`, whose key is `key`, or replaces its payload and keeps its TTL. Returns whether it is new.
@@ -263,26 +249,23 @@ impl<'a> Members<'a> {
         Ok(removed)
     }
 
-    /// Calls `visit` for each member of the first collection that is in all others, until it returns false. It gets the
-    /// member's elements in all collections. The work depends only on the size of the first one.
+    /// Calls `visit` for each member of the first collection that is in all others, until it returns false. The work
+    /// depends only on the size of the first collection.
     pub(super) fn intersect(
         txn: &mut Txn<'_>,
         all: &[&Members<'_>],
-        mut visit: impl FnMut(&mut Txn<'_>, Vec<Member>) -> Result<bool, Stop>,
+        mut visit: impl FnMut(&mut Txn<'_>, Lent<'_>) -> Result<bool, Stop>,
     ) -> Result<(), Stop> {
         let [first, others @ ..] = all else { return Ok(()) };
-        let mut cursor = first.collection.cursor(0..first.len(txn)?, false);
-        'members: while let Some(element) = cursor.next(txn)? {
-            let mut found = vec![Member(element)];
+        let len = first.len(txn)?;
+        first.collection.visit(txn, Visit::search(0..len), |txn, member| {
             for other in others {
-                let Some(member) = other.get(txn, found[0].key())? else { continue 'members };
-                found.push(member);
+                if !other.collection.contains(txn, member.key)? {
+                    return Ok(true);
+                }
             }
-            if !visit(txn, found)? {
-                break;
-            }
-        }
-        Ok(())
+            visit(txn, member)
+        })
     }
 
     /// Counts the members that are in all collections, up to `limit` unless that is 0. The first collection should be
@@ -309,24 +292,27 @@ impl<'a> Members<'a> {
                 searched.push(other);
                 continue;
             }
-            other.visit(txn, |txn, member| {
-                let is_new = first.get(txn, member.key())?.is_some() && excluded.insert(member.key().to_vec());
-                if is_new { member.keep(txn) } else { Ok(()) }
+            let every = other.every(txn)?;
+            other.collection.visit(txn, every, |txn, member| {
+                if first.collection.contains(txn, member.key)? && excluded.insert(member.key.to_vec()) {
+                    txn.charge_items(1, 2 * member.key.len())?;
+                }
+                Ok(true)
             })?;
         }
         let mut kept = Vec::new();
-        first.visit(txn, |txn, member| {
-            if excluded.contains(member.key()) {
-                return Ok(());
+        let every = first.every(txn)?;
+        first.collection.visit(txn, every, |txn, member| {
+            if excluded.contains(member.key) {
+                return Ok(true);
             }
             for other in &searched {
-                if other.get(txn, member.key())?.is_some() {
-                    return Ok(());
+                if other.collection.contains(txn, member.key)? {
+                    return Ok(true);
                 }
             }
-            member.keep(txn)?;
-            kept.push(member);
-            Ok(())
+            kept.push(Member::keep(txn, &member)?);
+            Ok(true)
         })?;
         Ok(kept)
     }

@@ -10,6 +10,7 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::keys::{key_pattern, scan_count};
 use crate::commands::members::{HASH_BYTES, Member, Members, TAG};
 use crate::keyspace::args::{Args, OptionReader};
+use crate::keyspace::collection::Visit;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::service::limits::READ_KEYS_MAX;
 use crate::service::reads::glob::Glob;
@@ -54,9 +55,10 @@ pub(in crate::commands) fn scan(txn: &mut Txn<'_>, args: &Args<'_>, value_type: 
             _ => return Err(SYNTAX.into()),
         }
     }
-    let (next, found) = match members.inline(txn)? {
-        Some(all) => (0, all),
-        None => members.page(txn, cursor, count.min(READ_KEYS_MAX))?,
+    let (next, found) = if members.collection.is_inline(txn)? {
+        (0, members.all(txn)?)
+    } else {
+        members.page(txn, cursor, count.min(READ_KEYS_MAX))?
     };
     let glob = pattern.map(Glob::new);
     let mut page = Page { next, members: Vec::new(), omits_values };
@@ -81,8 +83,8 @@ fn parse_cursor(text: &str) -> Option<u64> {
     }
 }
 
-fn hash_of(member: &Member) -> u64 {
-    member.key()[1..=HASH_BYTES].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte))
+fn hash_of(key: &[u8]) -> u64 {
+    key[1..=HASH_BYTES].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }
 
 impl Members<'_> {
@@ -95,14 +97,16 @@ impl Members<'_> {
         }
         let hash = &cursor.to_be_bytes()[size_of::<u64>() - HASH_BYTES..];
         let start = self.collection.rank(txn, &[&[TAG], hash].concat())?;
-        let mut rest = self.collection.cursor(start..self.len(txn)?, false);
-        while let Some(member) = rest.next(txn)?.map(Member) {
-            if page.len() >= count && page.last().is_some_and(|last| hash_of(last) < hash_of(&member)) {
-                return Ok((hash_of(&member), page));
+        let len = self.len(txn)?;
+        let mut next = 0;
+        self.collection.visit(txn, Visit::search(start..len), |txn, member| {
+            if page.len() >= count && page.last().is_some_and(|last| hash_of(last.key()) < hash_of(member.key)) {
+                next = hash_of(member.key);
+                return Ok(false);
             }
-            member.keep(txn)?;
-            page.push(member);
-        }
-        Ok((0, page))
+            page.push(Member::keep(txn, &member)?);
+            Ok(true)
+        })?;
+        Ok((next, page))
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::commands::arguments::NEGATIVE_LIMIT;
 use crate::commands::errors::SYNTAX;
-use crate::commands::members::{Member, Members, smallest_first};
+use crate::commands::members::{Member, Members, malformed, smallest_first, split_member};
 use crate::commands::numbers::{at_least, integer, parse_double};
 use crate::commands::sorted_sets::sorted_set::{Scored, SortedSet, members_reply, score_of};
 use crate::keyspace::args::{Args, OptionReader};
+use crate::keyspace::collection::Lent;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
@@ -50,6 +51,16 @@ impl<'a> Input<'a> {
             _ => ValueType::SortedSet,
         };
         Ok(Input { members: Members::open(txn, key, value_type)?, weight: 1.0 })
+    }
+
+    fn weighted_score_of_visited(&self, txn: &mut Txn<'_>, member: &mut Lent<'_>) -> Result<f64, Stop> {
+        if self.members.value_type == ValueType::Set {
+            return Ok(self.weight);
+        }
+        let key = member.key;
+        let value = member.value(txn)?;
+        let score = split_member(key, &value).and_then(|(_, score)| score.try_into().ok()).ok_or_else(malformed)?;
+        Ok(self.weight * f64::from_le_bytes(score))
     }
 
     fn weighted_score(&self, txn: &mut Txn<'_>, member: &Member) -> Result<f64, Stop> {
@@ -130,17 +141,15 @@ pub(super) fn combine(
 fn union(txn: &mut Txn<'_>, inputs: &[Input<'_>], aggregate: Aggregate) -> Result<Vec<Scored>, Stop> {
     let mut result = BTreeMap::<Vec<u8>, Scored>::new();
     for input in inputs {
-        input.members.visit(txn, |txn, member| {
-            // Reading a score is work that the visit has not been charged for.
-            txn.charge(1, 0)?;
-            let score = zero_if_nan(input.weighted_score(txn, &member)?);
-            if let Some(known) = result.get_mut(member.key()) {
+        let every = input.members.every(txn)?;
+        input.members.collection.visit(txn, every, |txn, mut member| {
+            let score = zero_if_nan(input.weighted_score_of_visited(txn, &mut member)?);
+            if let Some(known) = result.get_mut(member.key) {
                 known.score = aggregate(known.score, score);
             } else {
-                member.keep(txn)?;
-                result.insert(member.key().to_vec(), Scored { name: member.name(txn)?, score });
+                result.insert(member.key.to_vec(), Scored { name: Member::keep(txn, &member)?.name(txn)?, score });
             }
-            Ok(())
+            Ok(true)
         })?;
     }
     Ok(result.into_values().collect())
@@ -161,13 +170,13 @@ fn intersection(
     aggregate: Aggregate,
 ) -> Result<Vec<Scored>, Stop> {
     let mut result = Vec::new();
-    Members::intersect(txn, sets, |txn, found| {
-        let mut score = zero_if_nan(inputs[0].weighted_score(txn, &found[0])?);
-        for (input, member) in inputs.iter().zip(&found).skip(1) {
-            score = aggregate(score, input.weighted_score(txn, member)?);
+    Members::intersect(txn, sets, |txn, mut member| {
+        let mut score = zero_if_nan(inputs[0].weighted_score_of_visited(txn, &mut member)?);
+        for input in &inputs[1..] {
+            let other = input.members.get(txn, member.key)?.ok_or_else(malformed)?;
+            score = aggregate(score, input.weighted_score(txn, &other)?);
         }
-        found[0].keep(txn)?;
-        result.push(Scored { name: found[0].name(txn)?, score });
+        result.push(Scored { name: Member::keep(txn, &member)?.name(txn)?, score });
         Ok(true)
     })?;
     Ok(result)

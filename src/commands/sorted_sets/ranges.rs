@@ -130,16 +130,16 @@ impl<'a> Query<'a> {
         Ok(Query { key: &args[at], bounds, from, offsets, has_scores })
     }
 
-    /// Returns what `read` makes of the selected ranks, in the order of the reply.
+    /// Returns what `read` makes of the selected ranks.
     fn run<T>(
         &self,
         txn: &mut Txn<'_>,
-        read: impl FnOnce(&Ranked<'_>, &mut Txn<'_>, Range<u64>) -> Result<Vec<T>, Stop>,
-    ) -> Result<Vec<T>, Stop> {
+        read: impl FnOnce(&Ranked<'_>, &mut Txn<'_>, Range<u64>) -> Result<T, Stop>,
+    ) -> Result<T, Stop> {
         let set = SortedSet::open(txn, self.key)?;
         let set = set.ranked(txn)?;
         let ranks = self.from.slice(self.bounds.ranks(txn, &set)?, self.offsets.clone());
-        Ok(self.from.order(read(&set, txn, ranks)?))
+        read(&set, txn, ranks)
     }
 }
 
@@ -153,16 +153,12 @@ fn limit_offsets(offset: i64, count: i64) -> Range<u64> {
 /// ZRANGE, and with `fixed` the five older commands that it replaces.
 pub(super) fn read(txn: &mut Txn<'_>, args: &Args<'_>, fixed: Option<(By, End)>) -> CommandResult<'static> {
     let query = Query::parse(args, 1, fixed, true)?;
-    let members = query.run(txn, |set, txn, ranks| set.replies(txn, ranks))?.into_iter();
-    Ok(if query.has_scores {
-        Reply::Pairs(members.map(|(name, score)| (name, Reply::Double(score))).collect())
-    } else {
-        Reply::Array(members.map(|(name, _)| name).collect())
-    })
+    query.run(txn, |set, txn, ranks| set.reply(txn, ranks, query.from, query.has_scores))
 }
 
 pub(super) fn zrangestore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let members = Query::parse(args, 2, None, false)?.run(txn, |set, txn, ranks| set.range(txn, ranks))?;
+    let query = Query::parse(args, 2, None, false)?;
+    let members = query.from.order(query.run(txn, |set, txn, ranks| set.range(txn, ranks))?);
     txn.store_result(&args[1], "zrangestore", |txn| SortedSet::store(txn, &args[1], &members))?;
     Ok(Reply::count(members.len()))
 }

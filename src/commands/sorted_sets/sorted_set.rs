@@ -9,9 +9,10 @@
 
 use crate::commands::arguments::End;
 use crate::commands::members::{Member, MemberKey, Members, NAME_PREFIX_BYTES, is_long, malformed};
-use crate::keyspace::collection::is_copying_cheaper;
+use crate::keyspace::collection::{Visit, is_copying_cheaper};
 use crate::keyspace::elements::{ShortKey, join_key};
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::replies::packed::ListShape;
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::cmp::Ordering;
@@ -165,20 +166,35 @@ impl Ranked<'_> {
         Ok(members)
     }
 
-    /// Returns the names and scores of the members with these ranks, without reading long names.
-    pub(super) fn replies(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<(Reply<'static>, f64)>, Stop> {
-        let keys = self.keys(txn, ranks)?;
-        let mut replies = Vec::with_capacity(keys.len());
-        for Scored { name, score } in keys {
-            let name = if is_long(&name) {
-                let member = self.set.0.get(txn, MemberKey::from_short_name(&name).bytes())?.ok_or_else(malformed)?;
-                member.into_name_reply(txn, size_of::<f64>())?
+    fn score_keys(&self, ranks: Range<u64>) -> Visit {
+        Visit::all(self.len + ranks.start..self.len + ranks.end)
+    }
+
+    /// Returns the members with these ranks from one end on, without reading long names.
+    pub(super) fn reply(
+        &self,
+        txn: &mut Txn<'_>,
+        ranks: Range<u64>,
+        from: End,
+        has_scores: bool,
+    ) -> CommandResult<'static> {
+        let visit = self.score_keys(ranks).reversed_if(from == End::Last);
+        let shape = if has_scores { ListShape::Pairs } else { ListShape::Array };
+        let members = self.set.0.collection.list(txn, visit, shape, |list, txn, element| {
+            let (score, name) = split_score_key(element.key)?;
+            if is_long(name) {
+                let member = self.set.0.get(txn, MemberKey::from_short_name(name).bytes())?.ok_or_else(malformed)?;
+                let name = member.into_name_reply(txn, size_of::<f64>())?;
+                list.push_reply(txn, name)?;
             } else {
-                Reply::Bytes(name.into())
-            };
-            replies.push((name, score));
-        }
-        Ok(replies)
+                list.items.push(name);
+            }
+            if has_scores {
+                list.items.push_double(score);
+            }
+            Ok(())
+        })?;
+        Ok(txn.list_reply(members))
     }
 
     /// Returns the rank of a member that has this score.
@@ -241,16 +257,16 @@ impl Ranked<'_> {
 
     /// Returns the bytes of the values of the members with these ranks.
     fn value_bytes(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<u64, Stop> {
-        let mut cursor = self.set.0.collection.cursor(self.len + ranks.start..self.len + ranks.end, false);
         let mut bytes = 0;
-        while let Some(element) = cursor.next(txn)? {
-            let (_, name) = split_score_key(element.key())?;
+        self.set.0.collection.visit(txn, self.score_keys(ranks), |txn, element| {
+            let (_, name) = split_score_key(element.key)?;
             bytes += if is_long(name) {
                 self.set.0.get(txn, MemberKey::from_short_name(name).bytes())?.ok_or_else(malformed)?.0.len()
             } else {
                 size_of::<f64>()
             };
-        }
+            Ok(true)
+        })?;
         Ok(bytes as u64)
     }
 

@@ -5,7 +5,7 @@ use crate::commands::numbers::integer;
 use crate::commands::streams::id::{NewId, StreamId};
 use crate::commands::streams::layout::{Counters, ENTRIES, encode_fields, id_key};
 use crate::commands::streams::references::{ReferencePolicy, Remover};
-use crate::commands::streams::stream::{Stream, UNLIMITED, entries_reply};
+use crate::commands::streams::stream::{Stream, UNLIMITED};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -253,6 +253,6 @@ pub(super) fn xrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, is_reversed: boo
     if count == 0 && stream.exists {
         return Ok(Reply::NilArray);
     }
-    let entries = stream.entries(txn, ids, count, is_reversed)?;
-    entries_reply(txn, &entries)
+    let entries = stream.list(txn, ids, count, is_reversed)?;
+    Ok(txn.list_reply(entries))
 }

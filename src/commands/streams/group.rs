@@ -4,7 +4,7 @@ use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Consumer, GROUPS, Label, Pending, Position, id_in, id_key, malformed};
 use crate::commands::streams::stream::Stream;
 use crate::keyspace::args::Args;
-use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::collection::{Collection, Element, Visit};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reads::polls::ConsumerId;
@@ -198,18 +198,15 @@ impl<'a> Group<'a> {
         mut visit: impl FnMut(&mut Txn<'_>, Pending) -> Result<bool, Stop>,
     ) -> Result<(), Stop> {
         let ranks = self.stream.ranks(txn, &self.label.pending(consumer), ids)?;
-        let mut cursor = self.collection().cursor(ranks, false);
-        while let Some(element) = cursor.next(txn)? {
-            let id = id_in(element.key())?;
+        self.collection().visit(txn, Visit::search(ranks), |txn, mut element| {
+            txn.charge(1, 0)?;
+            let id = id_in(element.key)?;
             let pending = txn.briefly(|txn| match consumer {
                 Some(_) => self.pending(txn, id)?.ok_or_else(malformed),
                 None => Pending::decode(id, &element.value(txn)?),
             })?;
-            if !visit(txn, pending)? {
-                break;
-            }
-        }
-        Ok(())
+            visit(txn, pending)
+        })
     }
 
     /// Returns the first `count` entries of [`Group::scan_pending`] that pass `filter`.

@@ -1,5 +1,6 @@
 //! The ids of entries, and how arguments name them.
 
+use crate::keyspace::elements::{ShortKey, join_key};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use std::fmt;
@@ -71,8 +72,14 @@ impl StreamId {
         Ok(start..=StreamId(end))
     }
 
+    pub(super) fn text(self) -> ShortKey {
+        let mut ms = itoa::Buffer::new();
+        let mut sequence = itoa::Buffer::new();
+        join_key([ms.format(self.ms()).as_bytes(), b"-", sequence.format(self.0 as u64).as_bytes()])
+    }
+
     pub(super) fn reply(self) -> Reply<'static> {
-        Reply::Bytes(self.to_string().into_bytes().into())
+        Reply::bytes(self.text())
     }
 }
 

@@ -6,7 +6,7 @@ use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{ENTRIES, Label, Pending};
 use crate::commands::streams::pending::idle_ms;
-use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply};
+use crate::commands::streams::stream::{Entry, Stream, UNLIMITED};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::runtime::grants;
@@ -169,12 +169,15 @@ pub(super) fn xread<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
         let stream = Stream::open(txn, key)?;
         let entries = match id {
             b"$" => continue,
-            b"+" => Vec::from_iter(stream.last(txn)?),
+            b"+" => stream.list(txn, StreamId::ALL, 1, true)?,
             b">" => return Err(NEW_WITHOUT_GROUP.into()),
-            _ => stream.entries_after(txn, StreamId::parse(id)?, count)?,
+            _ => match StreamId::parse(id)?.next().filter(|next| *next <= stream.counters.last_id) {
+                Some(next) => stream.list(txn, next..=StreamId::MAX, count, false)?,
+                None => continue,
+            },
         };
-        if !entries.is_empty() {
-            results.push((Reply::Bytes(key.into()), entries_reply(txn, &entries)?));
+        if entries.count() > 0 {
+            results.push((Reply::Bytes(key.into()), txn.list_reply(entries)));
         }
     }
     Ok(streams_reply(results))

@@ -3,9 +3,10 @@
 use crate::commands::errors::NO_SUCH_KEY;
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{COUNTERS, Counters, ENTRIES, Position, id_in, id_key};
-use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::collection::{Collection, Element, Visit};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::replies::reply::Reply;
+use crate::service::replies::packed::ListShape;
+use crate::service::replies::reply::{PackedList, Reply};
 use crate::storage::files::value_type::ValueType;
 use std::ops::{Range, RangeInclusive};
 
@@ -72,14 +73,44 @@ impl<'a> Stream<'a> {
         count: u64,
         is_reversed: bool,
     ) -> Result<Vec<Entry>, Stop> {
-        let Range { start, end } = self.ranks(txn, ENTRIES, ids)?;
-        let count = count.min(end - start);
-        let ranks = if is_reversed { end - count..end } else { start..start + count };
+        let ranks = self.entry_ranks(txn, ids, count, is_reversed)?;
         let mut elements = self.collection.range(txn, ranks)?;
         if is_reversed {
             elements.reverse();
         }
         elements.into_iter().map(|element| Ok(Entry { id: id_in(element.key())?, element })).collect()
+    }
+
+    fn entry_ranks(
+        &self,
+        txn: &mut Txn<'_>,
+        ids: RangeInclusive<StreamId>,
+        count: u64,
+        is_reversed: bool,
+    ) -> Result<Range<u64>, Stop> {
+        let Range { start, end } = self.ranks(txn, ENTRIES, ids)?;
+        let count = count.min(end - start);
+        Ok(if is_reversed { end - count..end } else { start..start + count })
+    }
+
+    /// Like [`Stream::entries`], for a reply.
+    pub(super) fn list(
+        &self,
+        txn: &mut Txn<'_>,
+        ids: RangeInclusive<StreamId>,
+        count: u64,
+        is_reversed: bool,
+    ) -> Result<PackedList, Stop> {
+        let visit = Visit::all(self.entry_ranks(txn, ids, count, is_reversed)?).reversed_if(is_reversed);
+        self.collection.list(txn, visit, ListShape::Entries, |list, txn, mut element| {
+            let id = id_in(element.key)?;
+            list.items.push(&id.text());
+            if list.try_push_fields(txn, &mut element)? {
+                return Ok(());
+            }
+            let fields = Entry { id, element: element.to_element() }.fields_reply(txn)?;
+            list.push_reply(txn, fields)
+        })
     }
 
     /// Returns the first `count` entries with greater ids.

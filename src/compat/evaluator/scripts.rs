@@ -105,6 +105,7 @@ fn value_of(reply: Reply<'_>) -> Value {
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
             Value::Map(pairs.into_iter().map(|(name, value)| (value_of(name), value_of(value))).collect())
         }
+        Reply::Packed(list) => value_of(list.unpack()),
         Reply::Silent
         | Reply::Stored(_)
         | Reply::StoredFields(_)

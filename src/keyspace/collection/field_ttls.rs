@@ -12,7 +12,7 @@
 //! The leader finds the hashes that nobody uses by their *timers*. **A hash with TTLs has a timer under its name, whose
 //! deadline is not after any of theirs.** Only the leader's sweep postpones or removes a timer.
 
-use crate::keyspace::collection::{Collection, Element, inline_pairs};
+use crate::keyspace::collection::{Collection, Element, Visit, inline_pairs};
 use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
@@ -211,15 +211,13 @@ impl Collection<'_> {
             return Ok(0);
         }
         let bytes_max = step_bytes(txn);
-        let mut cursor = self.cursor(due, false);
         let mut chosen = Vec::new();
         let mut bytes = 0;
-        while bytes < bytes_max
-            && let Some(element) = cursor.next(txn)?
-        {
-            bytes += 3 * (REMOVAL_OVERHEAD + element.key().len());
-            chosen.push(element);
-        }
+        self.visit(txn, Visit::search(due), |_, element| {
+            bytes += 3 * (REMOVAL_OVERHEAD + element.key.len());
+            chosen.push(element.to_element());
+            Ok(bytes < bytes_max)
+        })?;
         for element in &chosen {
             let (_, field_key) = split_order_key(element)?;
             for key in [element.key(), &deadline_key(&field_key), &field_key] {

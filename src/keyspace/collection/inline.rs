@@ -1,6 +1,8 @@
 //! The value of a small collection's head: its elements in the order in which they were added. Each is the length of
 //! its key (2 bytes), the length of its value (2 bytes), the key and the value.
 
+use smallvec::SmallVec;
+
 const LENGTHS_BYTES: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +17,10 @@ impl<'a> Inline<'a> {
             let mut take = |length: &[u8; 2]| rest.split_off(..usize::from(u16::from_le_bytes(*length)));
             Some((take(key_length)?, take(value_length)?))
         })
+    }
+
+    pub(super) fn pairs(self) -> SmallVec<[(&'a [u8], &'a [u8]); 32]> {
+        self.iter().collect()
     }
 
     pub(super) fn get(self, key: &[u8]) -> Option<&'a [u8]> {

@@ -8,35 +8,34 @@
 //!
 //! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one.
 //! `window` reads either outside a transaction. `events` sends keyspace events, and `field_ttls` expires the fields of
-//! a hash.
+//! a hash. `visit` lends many elements in turn, and `list_reply` makes a reply of them.
 
 mod events;
 pub(crate) mod field_ttls;
 mod inline;
+mod list_reply;
+mod visit;
 pub(crate) mod window;
 
 use crate::keyspace::blind::entry_too_large;
 use crate::keyspace::collection::inline::Inline;
 use crate::keyspace::command::check_key;
 use crate::keyspace::entry::Form;
-use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
+use crate::keyspace::txn::{Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
 use crate::service::fault::Fault;
 use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX, entry_bytes_max};
-use crate::service::replies::reply::StoredValue;
+use crate::service::replies::packed::ListShape;
+use crate::service::replies::reply::PackedList;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use apexkv_client::user::Need;
 use std::borrow::Cow;
 use std::ops::Range;
-use std::sync::Arc;
 
+pub(crate) use crate::keyspace::collection::list_reply::ListReply;
+pub(crate) use crate::keyspace::collection::visit::{Lent, Visit};
 pub(crate) use crate::keyspace::elements::Element;
 
-/// A [`Cursor`] first reads this many elements, since many scans end early, and then doubles the number up to the
-/// maximum.
-const FIRST_PAGE: u64 = 16;
-const PAGE_MAX: u64 = 512;
 /// [`Collection::remove_ranges`] removes at least this many elements one by one before it considers copying the others.
 const REMOVALS_BEFORE_COPYING: u64 = 4_096;
 /// The least that the removal of an element takes in an entry, and a put without its value.
@@ -44,31 +43,6 @@ const REMOVAL_BYTES: u64 = 33;
 const PUT_BYTES: u64 = 46;
 /// [`Collection::range`] counts the memory of the keys after it has read this many.
 const ELEMENTS_PER_CHARGE: usize = 16 << 10;
-
-impl Element {
-    fn inline((key, value): (&[u8], &[u8])) -> Element {
-        Element {
-            stored_key: [&element_prefix(0), key].concat(),
-            value: EntryValue::InMemory(Arc::new(value.to_vec())),
-        }
-    }
-
-    /// Returns a copy of the value.
-    pub(crate) fn value(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {
-        txn.charge(0, self.len())?;
-        if self.len() == 0 {
-            return Ok(Vec::new());
-        }
-        match &self.value {
-            EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
-            EntryValue::Stored(located) => txn.view.load(&StoredValue {
-                key: self.stored_key[..].into(),
-                located: located.clone(),
-                range: 0..located.value_bytes,
-            }),
-        }
-    }
-}
 
 /// A handle to a collection, which need not exist: it exists while it has elements. All state is in the transaction, so
 /// several handles to one collection see each other's changes.
@@ -206,14 +180,14 @@ impl Collection<'_> {
         Ok(self.range(txn, rank..rank.saturating_add(1))?.pop())
     }
 
-    /// Returns the elements with these ranks, as far as they exist. For a scan that may end early, use
-    /// [`Collection::cursor`].
+    /// Returns the elements with these ranks, as far as they exist. Unless the command keeps them, use
+    /// [`Collection::visit`].
     pub(crate) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Element>, Stop> {
         let count = |len: u64| ranks.end.min(len).saturating_sub(ranks.start) as usize;
         match self.form(txn)? {
             Form::Inline(bytes) => {
-                let mut all: Vec<_> = Inline(&bytes).iter().collect();
-                all.sort_unstable();
+                let mut all = Inline(&bytes).pairs();
+                all.sort_unstable_by_key(|(key, _)| *key);
                 let count = count(all.len() as u64);
                 txn.charge(count, 0)?;
                 txn.charge_items(count, 0)?;
@@ -238,20 +212,37 @@ impl Collection<'_> {
         }
     }
 
-    /// Visits the elements with these ranks, which must exist, from the last if `is_reversed`. The collection must not
-    /// change meanwhile. The caller counts the memory of those that it keeps.
-    pub(crate) fn cursor(&self, ranks: Range<u64>, is_reversed: bool) -> Cursor<'_> {
-        Cursor { collection: self, ranks, is_reversed, page: Vec::new(), page_size: FIRST_PAGE }
+    /// Lends elements to `visitor`, until it returns false. The collection must not change meanwhile. The visitor counts
+    /// the memory of all that it keeps, with [`Txn::charge`].
+    pub(crate) fn visit(
+        &self,
+        txn: &mut Txn<'_>,
+        visit: Visit,
+        visitor: impl FnMut(&mut Txn<'_>, Lent<'_>) -> Result<bool, Stop>,
+    ) -> Result<(), Stop> {
+        let form = self.form(txn)?;
+        visit.run(txn, form, visitor)
     }
 
-    /// Returns all elements in the order in which they were added, or `None` if the collection is large and has no such
-    /// order.
-    pub(crate) fn inline_elements(&self, txn: &mut Txn<'_>) -> Result<Option<Vec<Element>>, Stop> {
-        let Form::Inline(bytes) = self.form(txn)? else { return Ok(None) };
-        let elements: Vec<Element> = Inline(&bytes).iter().map(Element::inline).collect();
-        txn.charge(elements.len(), 0)?;
-        txn.charge_items(elements.len(), bytes.len())?;
-        Ok(Some(elements))
+    /// Builds a reply, to which `add` adds the items for each element. The elements must exist.
+    pub(crate) fn list(
+        &self,
+        txn: &mut Txn<'_>,
+        visit: Visit,
+        shape: ListShape,
+        mut add: impl FnMut(&mut ListReply, &mut Txn<'_>, Lent<'_>) -> Result<(), Stop>,
+    ) -> Result<PackedList, Stop> {
+        let mut list = ListReply::new(txn, shape, visit.count())?;
+        self.visit(txn, visit, |txn, element| {
+            add(&mut list, txn, element)?;
+            list.charge_if_due(txn)?;
+            Ok(true)
+        })?;
+        list.finish(txn)
+    }
+
+    pub(crate) fn is_inline(&self, txn: &mut Txn<'_>) -> Result<bool, Stop> {
+        Ok(matches!(self.form(txn)?, Form::Inline(_)))
     }
 
     /// Adds an element or replaces its value. Returns whether it is new.
@@ -304,10 +295,10 @@ impl Collection<'_> {
     fn value_bytes(&self, txn: &mut Txn<'_>, ranges: Vec<Range<u64>>) -> Result<u64, Stop> {
         let mut bytes = 0;
         for ranks in ranges {
-            let mut cursor = self.cursor(ranks, false);
-            while let Some(element) = cursor.next(txn)? {
+            self.visit(txn, Visit::all(ranks), |_, element| {
                 bytes += element.len() as u64;
-            }
+                Ok(true)
+            })?;
         }
         Ok(bytes)
     }
@@ -420,36 +411,6 @@ pub(crate) fn is_copying_cheaper(
     }
     check_fits(copying.min(removing))?;
     Ok(copying < removing)
-}
-
-/// Reads a range of elements page by page.
-pub(crate) struct Cursor<'a> {
-    collection: &'a Collection<'a>,
-    /// The ranks that have not been read yet.
-    ranks: Range<u64>,
-    is_reversed: bool,
-    /// The next element is the last one.
-    page: Vec<Element>,
-    page_size: u64,
-}
-
-impl Cursor<'_> {
-    pub(crate) fn next(&mut self, txn: &mut Txn<'_>) -> Result<Option<Element>, Stop> {
-        if self.page.is_empty() && !self.ranks.is_empty() {
-            let Range { start, end } = self.ranks;
-            let size = self.page_size.min(end - start);
-            if self.is_reversed {
-                self.page = txn.briefly(|txn| self.collection.range(txn, end - size..end))?;
-                self.ranks.end -= size;
-            } else {
-                self.page = txn.briefly(|txn| self.collection.range(txn, start..start + size))?;
-                self.page.reverse();
-                self.ranks.start += size;
-            }
-            self.page_size = PAGE_MAX.min(2 * self.page_size);
-        }
-        Ok(self.page.pop())
-    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use crate::executor::fixture::{deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::Scheduler;
 use crate::executor::source::{BatchSource, BatchStart};
-use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::collection::{Collection, Element, ListReply, Visit};
 use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::KeySource;
 use crate::keyspace::snapshot::{SnapshotView, load};
@@ -14,6 +14,7 @@ use crate::replica::permissions::Permissions;
 use crate::replica::space::SpaceRules;
 use crate::runtime::fixture::{rounds, seed};
 use crate::service::limits::BULK_OPERATIONS_MAX;
+use crate::service::replies::packed::ListShape;
 use crate::service::replies::reply::StoredValue;
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
@@ -221,6 +222,7 @@ fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<
     let found: Result<Vec<_>, _> =
         collection.range(txn, start..end)?.into_iter().map(|element| pair(txn, element)).collect();
     assert_eq!(found?, expected);
+    assert_eq!(collection.contains(txn, &probe)?, model.contains_key(&probe));
     // Single elements, in either direction, come from the cache.
     for rank in (start..end.min(len)).chain((end..start.min(len)).rev()) {
         assert_eq!(
@@ -228,14 +230,16 @@ fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<
             model.keys().nth(rank as usize).map(Vec::as_slice)
         );
     }
-    let mut cursor = collection.cursor(0..len, true);
-    for (key, value) in model.iter().rev() {
-        assert_eq!(
-            cursor.next(txn)?.map(|element| pair(txn, element)).transpose()?,
-            Some((key.clone(), value.clone()))
-        );
+    for is_reversed in [false, true] {
+        let mut visited = Vec::new();
+        collection.visit(txn, Visit::search(start..end).reversed_if(is_reversed), |txn, mut element| {
+            let lent = (element.key.to_vec(), element.value(txn)?.into_owned());
+            assert_eq!(lent, pair(txn, element.to_element())?);
+            visited.insert(if is_reversed { 0 } else { visited.len() }, lent);
+            Ok(true)
+        })?;
+        assert_eq!(visited, expected);
     }
-    assert!(cursor.next(txn)?.is_none());
     Ok(())
 }
 
@@ -287,9 +291,12 @@ fn a_collection_is_an_ordered_map_in_every_batch_and_after_it() {
             job(move |txn| {
                 let mut changed = model.borrow().clone();
                 let mut random = ChaCha8Rng::seed_from_u64(seed);
-                for _ in 0..random.random_range(0..8) {
+                for _ in 0..random.random_range(0..16) {
                     change(txn, &mut changed, &mut random)?;
-                    compare(txn, &changed, &mut random)?;
+                    // A comparison ranks the changes, and others must stay without a rank.
+                    if random.random() {
+                        compare(txn, &changed, &mut random)?;
+                    }
                 }
                 if aborts {
                     return Err(Stop::beyond_limit("aborted"));
@@ -403,7 +410,7 @@ fn a_command_beyond_the_limit_has_no_effect_and_a_large_trim_copies_the_rest() {
 #[test]
 fn strings_in_a_long_record_get_their_own_crc() {
     let node = Node::new();
-    for (bytes, is_typed) in [(10, false), (10_000, true)] {
+    for (bytes, is_typed) in [(10, false), (3_000, true)] {
         node.run([job(move |txn| {
             txn.put(b"a", vec![0; bytes], 0)?;
             txn.put(b"b", vec![0; bytes], 0)
@@ -557,4 +564,40 @@ fn while_space_is_short_an_entry_tells_consumers_from_producers() {
     assert_eq!(space_use_of(&[pop, lock]), None);
     assert_eq!(space_use_of(&[|txn| txn.remove(NAME), store]), None);
     assert!(space_use_of(&[rename, store]).is_some(), "the elements stay");
+}
+
+#[test]
+fn a_visit_follows_its_collection_while_other_keys_shift_the_ranks() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let node = Node::new();
+    node.fill(NAME, 0..2_000);
+    let mut visited = 0;
+    let (result, _) = node.read(|txn| {
+        open(txn, NAME)?.visit(txn, Visit::search(0..2_000), |_, element| {
+            assert_eq!(element.key, key(visited));
+            visited += 1;
+            if random.random_ratio(1, 50) {
+                node.run([job(move |txn| txn.put(&key(visited), Vec::new(), 0))]);
+            }
+            Ok(true)
+        })
+    });
+    assert_eq!((result, visited), (Ok(()), 2_000));
+}
+
+#[test]
+fn the_lists_of_one_run_copy_only_their_first_long_values() {
+    let node = Node::new();
+    node.run((0..10).map(|number| job(move |txn| push(txn, NAME, number))));
+    let list_often = |txn: &mut Txn<'_>| {
+        let list = txn.open(NAME, ValueType::List)?;
+        let mut bytes = 0;
+        for _ in 0..20 {
+            bytes += list.list(txn, Visit::all(0..10), ListShape::Array, ListReply::push_value)?.bytes();
+        }
+        assert!(bytes < 80_000, "{bytes}");
+        Ok(())
+    };
+    assert_eq!(node.read(list_often).0, Ok(()));
+    assert_eq!(node.run([job(list_often)]), [""; 0]);
 }

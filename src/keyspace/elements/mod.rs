@@ -13,6 +13,7 @@ use crate::keyspace::entry::{EntryValue, Key};
 use crate::keyspace::stop::Stop;
 use crate::service::replies::reply::{Reply, StoredValue};
 use crate::storage::files::reserved::{IdKey, element_prefix};
+use crate::storage::index::element_page::ElementPage;
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
@@ -85,6 +86,14 @@ pub(crate) fn join_key<const N: usize>(parts: [&[u8]; N]) -> ShortKey {
         key.extend_from_slice(part);
     }
     key
+}
+
+/// Consecutive elements of a visit.
+pub(super) enum PagePart {
+    /// One element of the delta, with its stored key and its value.
+    Changed(Key, Arc<Vec<u8>>),
+    /// These positions in the page.
+    Stored(Range<usize>),
 }
 
 /// Consecutive elements.
@@ -258,6 +267,23 @@ impl Elements<'_> {
             Ok(())
         })?;
         Ok(found)
+    }
+
+    /// Fills `page` with the stored elements among these ranks, which must exist. Returns the order of all elements.
+    pub(super) fn fill(&self, ranks: Range<u64>, page: &mut ElementPage) -> Result<SmallVec<[PagePart; 2]>, Stop> {
+        page.clear();
+        let mut parts = SmallVec::new();
+        self.walk(ranks.start, ranks.end - ranks.start, |part| {
+            parts.push(match part {
+                Part::Changed(key, value) => PagePart::Changed(Arc::clone(key), Arc::clone(value)),
+                Part::Stored(ranks) => PagePart::Stored(self.read(|index| {
+                    let before = self.start(index);
+                    page.extend(index, before + ranks.start..before + ranks.end)
+                })?),
+            });
+            Ok(())
+        })?;
+        Ok(parts)
     }
 
     /// Prepares the change that gives an element this value. Also returns the length of its present value, if it

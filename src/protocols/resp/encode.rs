@@ -1,14 +1,15 @@
 //! Encodes replies in RESP2 or RESP3.
 
 use crate::commands::errors::error_line;
-use crate::commands::numbers::double_text;
+use crate::commands::numbers::{double_text, whole_number};
 use crate::commands::receipts;
 use crate::replica::outcome::Cause;
 use crate::service::activity::error_stats;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::replies::fields::split_fields;
+use crate::service::replies::fields::fields_in;
 use crate::service::replies::format::{FieldsFormat, ReplyFormat, ReplyWriter};
-use crate::service::replies::reply::Reply;
+use crate::service::replies::packed::{Item, ListShape};
+use crate::service::replies::reply::{PackedList, Reply};
 use apexkv_client::protocol::Status;
 
 /// Errors are truncated to this length, because some repeat what the client sent.
@@ -16,7 +17,7 @@ const ERROR_BYTES_MAX: usize = 1 << 10;
 
 /// An array of bulk strings, like a request.
 const FIELDS: FieldsFormat = FieldsFormat {
-    translate: |value, out| put_request(out, split_fields(value).expect("the value was verified").iter().copied()),
+    translate: |value, out| put_request(out, fields_in(value)),
     length: |fields| {
         let head = "*\r\n".len() + itoa::Buffer::new().format(fields.count).len();
         head + fields.count * "$\r\n\r\n".len() + fields.text_bytes
@@ -98,10 +99,8 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
         Reply::Int(number) => head(bytes, b':', *number),
         Reply::Bool(truth) if resp3 => line(bytes, b'#', if *truth { b"t" } else { b"f" }),
         Reply::Bool(truth) => head(bytes, b':', (*truth).into()),
-        Reply::Double(number) | Reply::LuaNumber(number) => {
-            let text = double_text(*number);
-            if resp3 { line(bytes, b',', text.as_bytes()) } else { bulk(bytes, text.as_bytes()) }
-        }
+        Reply::Double(number) | Reply::LuaNumber(number) => put_double(bytes, resp3, *number),
+        Reply::Packed(list) => put_packed(out, resp3, list),
         Reply::Bytes(value) => bulk(bytes, value),
         Reply::Verbatim(text) if resp3 => {
             bytes.extend_from_slice(format!("={}\r\ntxt:{text}\r\n", text.len() + 4).as_bytes())
@@ -147,6 +146,38 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
     }
 }
 
+fn put_double(out: &mut Vec<u8>, resp3: bool, number: f64) {
+    let mut put_text = |text: &str| if resp3 { line(out, b',', text.as_bytes()) } else { bulk(out, text.as_bytes()) };
+    match whole_number(number) {
+        Some(whole) => put_text(itoa::Buffer::new().format(whole)),
+        None => put_text(&double_text(number)),
+    }
+}
+
+fn put_packed(out: &mut ReplyWriter<'_>, resp3: bool, list: &PackedList) {
+    let is_nested = list.shape == ListShape::Entries || (list.shape == ListShape::Pairs && resp3);
+    let (kind, length) = match list.shape {
+        ListShape::Set if resp3 => (b'~', list.count()),
+        ListShape::Map if resp3 => (b'%', list.count() / 2),
+        _ if is_nested => (b'*', list.count() / 2),
+        _ => (b'*', list.count()),
+    };
+    head(out.bytes, kind, length as i64);
+    out.bytes.reserve(list.bytes());
+    let mut others = list.others.iter();
+    for (position, item) in list.iter().enumerate() {
+        if is_nested && position % 2 == 0 {
+            head(out.bytes, b'*', 2);
+        }
+        match item {
+            Item::Bytes(bytes) => bulk(out.bytes, bytes),
+            Item::Double(number) => put_double(out.bytes, resp3, number),
+            Item::Fields(value) => put_request(out.bytes, fields_in(value)),
+            Item::Other => put(out, resp3, others.next().expect("the list has counted its items")),
+        }
+    }
+}
+
 fn put_error(out: &mut ReplyWriter<'_>, fault: &Fault) {
     let error = error_line(fault);
     if out.reaches_client(fault) {
@@ -164,8 +195,14 @@ fn line(out: &mut Vec<u8>, kind: u8, text: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
+#[inline]
 pub(super) fn head(out: &mut Vec<u8>, kind: u8, number: i64) {
-    line(out, kind, itoa::Buffer::new().format(number).as_bytes());
+    // A copy of a fixed length needs no call.
+    match u8::try_from(number) {
+        Ok(small @ ..10) => out.extend_from_slice(&[kind, b'0' + small, b'\r', b'\n']),
+        Ok(small @ 10..100) => out.extend_from_slice(&[kind, b'0' + small / 10, b'0' + small % 10, b'\r', b'\n']),
+        _ => line(out, kind, itoa::Buffer::new().format(number).as_bytes()),
+    }
 }
 
 pub(super) fn bulk(out: &mut Vec<u8>, bytes: &[u8]) {

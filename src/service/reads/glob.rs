@@ -55,6 +55,12 @@ impl Glob {
 
     /// Whether the whole text matches.
     pub(crate) fn matches(&self, text: &[u8]) -> bool {
+        if let [word] = &self.words[..] {
+            let step =
+                |states: u64, byte: &u8| (states & word.stars) | ((states & word.matching[usize::from(*byte)]) << 1);
+            let is_star = self.accepting == 0 && word.stars != 0;
+            return is_star || text.iter().fold(1, step) & (1 << self.accepting) != 0;
+        }
         let mut reached = vec![0; self.words.len()];
         reached[0] = 1;
         for byte in text {

@@ -3,15 +3,27 @@
 use crate::service::fault::Fault;
 use crate::storage::index::store::Checked;
 
-pub(crate) fn split_fields(mut value: &[u8]) -> Result<Vec<&[u8]>, Fault> {
-    let malformed = || Fault::failed("an element of the stream is malformed; remove the key, or restore a backup");
-    let mut fields = Vec::new();
-    while !value.is_empty() {
-        let (length, rest) = value.split_first_chunk().ok_or_else(malformed)?;
-        let (field, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(malformed)?;
-        fields.push(field);
+/// Returns the fields, up to the first that is malformed.
+pub(crate) fn fields_in(mut value: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
+    std::iter::from_fn(move || {
+        let (length, rest) = value.split_first_chunk()?;
+        let (field, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
         value = rest;
+        Some(field)
+    })
+}
+
+pub(crate) fn count_fields(value: &[u8]) -> Result<usize, Fault> {
+    let (count, bytes) = fields_in(value).fold((0, 0), |(count, bytes), field| (count + 1, bytes + field.len()));
+    if count * size_of::<u32>() + bytes < value.len() {
+        return Err(Fault::failed("an element of the stream is malformed; remove the key, or restore a backup"));
     }
+    Ok(count)
+}
+
+pub(crate) fn split_fields(value: &[u8]) -> Result<Vec<&[u8]>, Fault> {
+    let mut fields = Vec::with_capacity(count_fields(value)?);
+    fields.extend(fields_in(value));
     Ok(fields)
 }
 

@@ -20,6 +20,12 @@ use crc32fast::Hasher;
 /// that requests much and reads nothing costs little memory.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
+/// Whether a stored value of `length` bytes is copied into a reply that has `reply_bytes` so far.
+#[inline]
+pub(crate) fn is_worth_copying(reply_bytes: usize, length: usize) -> bool {
+    length < PINNED_BYTES_MIN || !exceeds_reply_buffer(reply_bytes + length, INLINE_BYTES_MAX + 64)
+}
+
 /// Appends a reply, and returns its status for the metrics. The `u64` is [`ReplyFormat::tag`].
 pub(crate) type EncodeReply = fn(&mut ReplyWriter<'_>, u64, &Reply<'_>) -> Status;
 
@@ -175,8 +181,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     fn copies(&self, length: usize) -> bool {
-        length < PINNED_BYTES_MIN
-            || !exceeds_reply_buffer(self.bytes.len() - self.start + length, INLINE_BYTES_MAX + 64)
+        is_worth_copying(self.bytes.len() - self.start, length)
     }
 
     /// Returns the length of the reply from `position` on, including streamed values.

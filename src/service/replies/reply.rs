@@ -1,7 +1,8 @@
 //! The protocol-independent result of a request.
 
 use crate::service::fault::Fault;
-use crate::service::replies::fields::PinnedFields;
+use crate::service::replies::fields::{PinnedFields, fields_in};
+use crate::service::replies::packed::{Item, ListShape, Packed};
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Checked;
 use apexkv_client::protocol::Status;
@@ -39,6 +40,8 @@ pub(crate) enum Reply<'a> {
     Pairs(Vec<(Reply<'a>, Reply<'a>)>),
     /// A map in RESP3 and an array of pairs in RESP2, like the streams of XREAD.
     Keyed(Vec<(Reply<'a>, Reply<'a>)>),
+    /// An array, a set, a map or pairs, with the items in one buffer.
+    Packed(PackedList),
     /// An out-of-band message, as for a subscriber.
     Push(Vec<Reply<'a>>),
     /// A value that the encoder copies or streams from the store.
@@ -55,6 +58,33 @@ pub(crate) enum Reply<'a> {
     /// Bytes that the client's protocol has encoded already.
     Encoded(Vec<u8>),
     Error(Fault),
+}
+
+pub(crate) type PackedList = Packed<Reply<'static>>;
+
+impl PackedList {
+    /// Returns the same reply with a [`Reply`] for each item.
+    pub(crate) fn unpack(mut self) -> Reply<'static> {
+        let mut others = std::mem::take(&mut self.others).into_iter();
+        let mut items = self.iter().filter_map(|item| match item {
+            Item::Bytes(bytes) => Some(Reply::bytes(bytes)),
+            Item::Double(number) => Some(Reply::Double(number)),
+            Item::Fields(value) => {
+                Some(Reply::Array(Vec::from_iter(fields_in(value)).into_iter().map(Reply::bytes).collect()))
+            }
+            Item::Other => others.next(),
+        });
+        let mut next = || items.next().expect("the list has counted its items");
+        let singles = 0..self.count();
+        let pairs = 0..self.count() / 2;
+        match self.shape {
+            ListShape::Array => Reply::Array(singles.map(|_| next()).collect()),
+            ListShape::Set => Reply::Set(singles.map(|_| next()).collect()),
+            ListShape::Map => Reply::Map(pairs.map(|_| (next(), next())).collect()),
+            ListShape::Pairs => Reply::Pairs(pairs.map(|_| (next(), next())).collect()),
+            ListShape::Entries => Reply::Array(pairs.map(|_| Reply::Array(vec![next(), next()])).collect()),
+        }
+    }
 }
 
 /// A byte range of a value that is pinned in the store.
@@ -163,6 +193,7 @@ impl<'a> Reply<'a> {
             Reply::Encoded(bytes) => bytes.len(),
             Reply::Stored(stored) | Reply::StoredFields(stored) => stored.key.len(),
             Reply::Pinned(value) => value.heap_bytes(),
+            Reply::Packed(list) => list.bytes() + list.others.iter().map(Reply::memory).sum::<usize>(),
             _ => self.sum(Reply::memory),
         };
         size_of::<Reply<'_>>() + heap
@@ -175,6 +206,7 @@ impl<'a> Reply<'a> {
             Reply::Pinned(value) => value.bytes as usize,
             // At least as much as any encoding takes.
             Reply::PinnedFields(fields) => fields.text_bytes + 8 * fields.count,
+            Reply::Packed(list) => list.others.iter().map(Reply::stored_bytes).sum(),
             _ => self.sum(Reply::stored_bytes),
         }
     }
@@ -196,6 +228,10 @@ impl<'a> Reply<'a> {
             Reply::Verbatim(text) => Reply::Verbatim(text),
             Reply::Array(items) => Reply::Array(all(items)?),
             Reply::Set(items) => Reply::Set(all(items)?),
+            Reply::Packed(mut list) => {
+                list.others = all(list.others)?;
+                Reply::Packed(list)
+            }
             Reply::Push(items) => Reply::Push(all(items)?),
             Reply::Tagged(status, items) => Reply::Tagged(status, all(items)?),
             Reply::Map(pairs) => Reply::Map(owned_pairs(pairs, load)?),

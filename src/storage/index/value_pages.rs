@@ -7,6 +7,7 @@ use ahash::RandomState;
 use smallvec::{SmallVec, smallvec};
 use std::collections::HashSet;
 use std::hint::black_box;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -35,19 +36,25 @@ impl PartialEq for ValuePages {
 impl ValuePages {
     pub(crate) fn of(key: &[u8], located: &Located) -> ValuePages {
         let start = u64::from(located.offset);
-        let ranges = match located.typed {
-            None => smallvec![(start, located.record_bytes as usize)],
-            Some(value_type) => {
-                let put_offset = located.record_bytes as usize;
-                let put_bytes = record::typed_put_bytes(value_type, key.len(), located.stored_bytes() as usize);
-                if put_offset <= PAGE_BYTES {
-                    smallvec![(start, put_offset + put_bytes)]
-                } else {
-                    smallvec![(start, record::HEADER_BYTES), (start + put_offset as u64, put_bytes)]
-                }
-            }
+        let Some(value_type) = located.typed else {
+            return ValuePages {
+                segment: Arc::clone(&located.segment),
+                ranges: smallvec![(start, located.record_bytes as usize)],
+            };
         };
-        ValuePages { segment: Arc::clone(&located.segment), ranges }
+        let put_start = start + u64::from(located.record_bytes);
+        let put_bytes = record::typed_put_bytes(value_type, key.len(), located.stored_bytes() as usize);
+        ValuePages::of_puts(&located.segment, start, put_start..put_start + put_bytes as u64)
+    }
+
+    /// The pages of adjacent typed puts, and of the header of the first put's record.
+    pub(super) fn of_puts(segment: &Arc<Segment>, header: u64, puts: Range<u64>) -> ValuePages {
+        let ranges = if puts.start - header <= PAGE_BYTES as u64 {
+            smallvec![(header, (puts.end - header) as usize)]
+        } else {
+            smallvec![(header, record::HEADER_BYTES), (puts.start, (puts.end - puts.start) as usize)]
+        };
+        ValuePages { segment: Arc::clone(segment), ranges }
     }
 
     /// Returns about how much of the page cache the value takes.

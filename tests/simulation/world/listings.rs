@@ -32,7 +32,7 @@ static LISTING: Command = Command::new("listing", 4, KeySpec::None, WRITE, |txn,
 fn count_keys(txn: &mut Txn<'_>, how: &[u8]) -> Result<usize, Stop> {
     let listing = if how == b"KEYS" { call_in(DATABASE, &[how, b"s*"]) } else { call_in(DATABASE, &[how]) };
     match listing.run(txn)? {
-        Reply::Array(names) => Ok(names.len()),
+        Reply::Packed(names) => Ok(names.count()),
         Reply::Int(count) => Ok(count as usize),
         other => panic!("{listing:?} is answered with {other:?}"),
     }
