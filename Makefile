@@ -112,6 +112,7 @@ help-all:
 	@echo '  bench-beside-redis compare with Redis 8, alone and with the same durability; downloads it from conda-forge'
 	@echo '  bench-proxy        the proxy against HAProxy and a follower, its pause at a failover, and its memory: three minutes'
 	@echo '  bench-clusters     the writes of one cluster and of three, on disks of limited bandwidth: three minutes'
+	@echo '  bench-commands     the processor time of common commands, on one node and on Redis 8: two minutes'
 	@echo '  bench-waiters      the cost of idle consumers, a burst of jobs and empty polls, against the last release'
 	@echo '  bench-cold         reads outside the page cache, against the last release; ARGS="--only limited" needs root'
 	@echo '  bench-pairs        this build against the last release (or OLD=DIR), Redis and itself, in pairs: half a minute a row'
@@ -260,6 +261,10 @@ bench-proxy: $(if $(NEW),,build) bullmq
 .PHONY: bench-clusters
 bench-clusters: $(if $(NEW),,build)
 	@python3 -B tests/bench/several_clusters.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+.PHONY: bench-commands
+bench-commands: $(if $(NEW),,build)
+	@redis=$(or $(REDIS_8_SERVER),$$($(LOCATE) redis-8)) && PATH=$$(dirname "$$redis"):$$PATH \
+	python3 -B tests/bench/command_costs.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-waiters: $(if $(NEW),,build)
 	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
