@@ -44,6 +44,8 @@ const EARLY_READS_MAX: usize = 64;
 const EARLY_BYTES_MAX: usize = 32 << 10;
 /// The keys of this many reads are prefetched.
 pub(super) const PREFETCH_MIN: usize = 3;
+/// A long pipeline is prefetched in parts of this length.
+const PREFETCH_STEP: usize = 32;
 /// How often a read of collections is tried on the client's thread.
 const ATTEMPTS: usize = 2;
 
@@ -285,7 +287,12 @@ fn evaluate_all<'r>(
     reader: ReadContext<'_>,
     reads: &'r [Request<'r>],
 ) -> impl Iterator<Item = (&'r Request<'r>, Reply<'r>)> {
-    reads.iter().map_while(move |read| Some((read, reader.evaluate(read, None)?)))
+    reads.iter().enumerate().map_while(move |(at, read)| {
+        if at % PREFETCH_STEP == 0 && reads.len() - at >= PREFETCH_MIN {
+            reader.values.store.prefetch(reads[at..].iter().take(PREFETCH_STEP).map(Request::subject));
+        }
+        Some((read, reader.evaluate(read, None)?))
+    })
 }
 
 /// Releases bytes of the in-flight share when it is dropped.

@@ -10,9 +10,11 @@
 //! field or the score of a member, and empty in a set. Keys are in memory and values are not, which is why long names
 //! are shortened.
 
+mod digests;
 pub(super) mod random;
 pub(super) mod scan;
 
+use crate::commands::members::digests::{HASH_BYTES, hash_of_name};
 use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, FIELD_TAG};
 use crate::keyspace::collection::{Collection, Element, Lent, Visit};
 use crate::keyspace::elements::{ShortKey, join_key};
@@ -24,7 +26,6 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
 pub(super) const TAG: u8 = FIELD_TAG;
-const HASH_BYTES: usize = 6;
 /// A key keeps this much of a long name.
 pub(super) const NAME_PREFIX_BYTES: usize = 224;
 /// The length of a shortened name. Any name of this length or more is shortened, so the length tells which it is.
@@ -38,9 +39,11 @@ pub(super) struct MemberKey(ShortKey);
 
 impl MemberKey {
     pub(super) fn new(name: &[u8]) -> MemberKey {
+        if !is_long(name) {
+            return MemberKey(join_key([&[TAG], &hash_of_name(name), name]));
+        }
         let digest = Sha256::digest(name);
-        let (kept, rest) = if is_long(name) { (&name[..NAME_PREFIX_BYTES], &digest[..]) } else { (name, &[][..]) };
-        MemberKey(join_key([&[TAG], &digest[..HASH_BYTES], kept, rest]))
+        MemberKey(join_key([&[TAG], &digest[..HASH_BYTES], &name[..NAME_PREFIX_BYTES], &digest[..]]))
     }
 
     /// The inverse of [`MemberKey::short_name`].

@@ -8,7 +8,8 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::keys::{key_pattern, scan_count};
-use crate::commands::members::{HASH_BYTES, Member, Members, TAG};
+use crate::commands::members::digests::HASH_BYTES;
+use crate::commands::members::{Member, Members, TAG};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::collection::Visit;
 use crate::keyspace::txn::{Stop, Txn};

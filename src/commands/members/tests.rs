@@ -31,3 +31,13 @@ fn a_name_that_equals_a_shortened_one_is_another_member() {
     let key = MemberKey::new(&[b'x'; 300]);
     assert_ne!(MemberKey::new(key.short_name()).short_name(), key.short_name());
 }
+
+#[test]
+fn a_remembered_hash_belongs_to_its_name() {
+    for first in 0..=u8::MAX {
+        for length in (0..30).chain(0..30) {
+            let name = &[&[first][..], &[first % 2; 30]].concat()[..length];
+            assert_eq!(hash_of_name(name), Sha256::digest(name)[..HASH_BYTES]);
+        }
+    }
+}
