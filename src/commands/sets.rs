@@ -177,6 +177,7 @@ fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn smismember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let set = open(txn, &args[1])?;
+    txn.charge(args.len(), 0)?;
     txn.charge_items(0, args.len() * size_of::<Reply<'_>>())?;
     args.from(2).map(|name| contains(&set, txn, name)).collect::<Result<_, _>>().map(Reply::Array)
 }

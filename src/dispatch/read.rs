@@ -64,6 +64,16 @@ impl ReadContext<'_> {
     /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a
     /// read gets here only to be denied. Returns `None` for a read of collections that must run in the executor.
     pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Option<Reply<'r>> {
+        self.evaluate_within(request, supplied, DIRECT_READ_BYTES_MAX)
+    }
+
+    /// Like [`ReadContext::evaluate`], but also returns `None` as soon as the read copies more than `bytes_max`.
+    fn evaluate_within<'r>(
+        self,
+        request: &'r Request<'_>,
+        supplied: Option<Outcome>,
+        bytes_max: usize,
+    ) -> Option<Reply<'r>> {
         // A write with supplied results has committed, so nothing may refuse it.
         if !request.has(POINT)
             && let Err(shortage) = self.cover(request)
@@ -82,7 +92,9 @@ impl ReadContext<'_> {
             return Some(Fault::overload(PERMISSIONS_CHANGED).into());
         }
         let answer = match request.call() {
-            Some(call) if permissions.include(Need::User) || call.command.has(LOGIN) => self.run(call, supplied)?,
+            Some(call) if permissions.include(Need::User) || call.command.has(LOGIN) => {
+                self.run(call, supplied, bytes_max)?
+            }
             _ => Err(Stop::Abort(Fault::FORBIDDEN)),
         };
         if !has_side_effect && have_changed() {
@@ -113,9 +125,10 @@ impl ReadContext<'_> {
         self.node.outlet.memory.cover_replies(bytes, self.node.shared.limits.longer_timeout())
     }
 
-    fn run<'r>(self, call: &'r Call<'_>, mut supplied: Option<Outcome>) -> Option<CommandResult<'r>> {
+    fn run<'r>(self, call: &'r Call<'_>, mut supplied: Option<Outcome>, bytes_max: usize) -> Option<CommandResult<'r>> {
         for _ in 0..ATTEMPTS {
             let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
+            view.copied_bytes_max = bytes_max;
             let mut txn = Txn::new(&mut view, &self.sender.permissions, &self.node.shared);
             txn.client = self.client;
             let answer = call.run_timed(&mut txn);
@@ -321,7 +334,7 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Uncon
     }
     let mut early = Unconfirmed::default();
     for read in reads {
-        let reply = reader.evaluate(read, None)?;
+        let reply = reader.evaluate_within(read, None, 2 * EARLY_BYTES_MAX)?;
         let bytes = reply.stored_bytes();
         if early.replies.bytes.len() + bytes > EARLY_BYTES_MAX {
             return None;

@@ -34,6 +34,8 @@ pub(crate) struct SnapshotView<'a> {
     supplied: Option<Outcome>,
     has_looked_up: bool,
     level: u32,
+    /// The read ends with [`Stop::NeedsExecutor`] once it has copied more. It may lower the usual limit.
+    pub(crate) copied_bytes_max: usize,
     /// `None` until the command opens a collection.
     opened: Option<Box<Opened>>,
 }
@@ -88,7 +90,7 @@ impl Opened {
 
 impl<'a> SnapshotView<'a> {
     pub(crate) fn new(values: &'a Values, term: u64, level: u32, supplied: Option<Outcome>) -> SnapshotView<'a> {
-        SnapshotView { values, term, supplied, has_looked_up: false, level, opened: None }
+        SnapshotView { values, term, supplied, has_looked_up: false, level, copied_bytes_max: usize::MAX, opened: None }
     }
 
     pub(crate) fn has_opened_collections(&self) -> bool {
@@ -171,7 +173,9 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        self.opened.get_or_insert_default().meter.charge(elements, bytes)
+        let meter = &mut self.opened.get_or_insert_default().meter;
+        meter.charge(elements, bytes)?;
+        if meter.kept_bytes() > self.copied_bytes_max { Err(Stop::NeedsExecutor) } else { Ok(()) }
     }
 
     fn count_visits(&mut self, count: usize) -> Result<(), Stop> {

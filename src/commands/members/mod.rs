@@ -298,6 +298,7 @@ impl<'a> Members<'a> {
             let every = other.every(txn)?;
             other.collection.visit(txn, every, |txn, member| {
                 if first.collection.contains(txn, member.key)? && excluded.insert(member.key.to_vec()) {
+                    txn.charge(1, 0)?;
                     txn.charge_items(1, 2 * member.key.len())?;
                 }
                 Ok(true)

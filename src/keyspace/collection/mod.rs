@@ -150,7 +150,7 @@ impl Collection<'_> {
     }
 
     pub(crate) fn contains(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<bool, Stop> {
-        txn.charge(1, 0)?;
+        txn.view.count_visits(1)?;
         match self.form(txn)? {
             Form::Inline(bytes) => Ok(Inline(&bytes).get(key).is_some()),
             Form::Large(id) => txn.view.elements(id)?.contains(key),
