@@ -17,6 +17,7 @@ use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Scope, Ticket, W
 use crate::dispatch::request::Request;
 use crate::keyspace::command::flags::{LOGIN, POINT, PUBLISH, READ, STALE, WRITE};
 use crate::keyspace::command::{Call, KeySpec};
+use crate::keyspace::meter::DirectLimits;
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::replica::PERMISSIONS_CHANGED;
@@ -37,11 +38,13 @@ use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot
 use crate::service::replies::values::Values;
 use apexkv_client::user::Need;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The maximum number of reads, and bytes of their replies, that are looked up before the confirmation.
 const EARLY_READS_MAX: usize = 64;
 const EARLY_BYTES_MAX: usize = 32 << 10;
+/// The work of an early read is lost if the read must wait after all.
+const EARLY_LIMITS: DirectLimits = DirectLimits { bytes: 2 * EARLY_BYTES_MAX, time: Duration::from_millis(4) };
 /// The keys of this many reads are prefetched.
 pub(super) const PREFETCH_MIN: usize = 3;
 /// A long pipeline is prefetched in parts of this length.
@@ -64,15 +67,15 @@ impl ReadContext<'_> {
     /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a
     /// read gets here only to be denied. Returns `None` for a read of collections that must run in the executor.
     pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Option<Reply<'r>> {
-        self.evaluate_within(request, supplied, DIRECT_READ_BYTES_MAX)
+        self.evaluate_within(request, supplied, &DirectLimits::USUAL)
     }
 
-    /// Like [`ReadContext::evaluate`], but also returns `None` as soon as the read copies more than `bytes_max`.
+    /// Like [`ReadContext::evaluate`], but also returns `None` as soon as the read exceeds these limits.
     fn evaluate_within<'r>(
         self,
         request: &'r Request<'_>,
         supplied: Option<Outcome>,
-        bytes_max: usize,
+        limits: &'static DirectLimits,
     ) -> Option<Reply<'r>> {
         // A write with supplied results has committed, so nothing may refuse it.
         if !request.has(POINT)
@@ -93,7 +96,7 @@ impl ReadContext<'_> {
         }
         let answer = match request.call() {
             Some(call) if permissions.include(Need::User) || call.command.has(LOGIN) => {
-                self.run(call, supplied, bytes_max)?
+                self.run(call, supplied, limits)?
             }
             _ => Err(Stop::Abort(Fault::FORBIDDEN)),
         };
@@ -125,10 +128,15 @@ impl ReadContext<'_> {
         self.node.outlet.memory.cover_replies(bytes, self.node.shared.limits.longer_timeout())
     }
 
-    fn run<'r>(self, call: &'r Call<'_>, mut supplied: Option<Outcome>, bytes_max: usize) -> Option<CommandResult<'r>> {
+    fn run<'r>(
+        self,
+        call: &'r Call<'_>,
+        mut supplied: Option<Outcome>,
+        limits: &'static DirectLimits,
+    ) -> Option<CommandResult<'r>> {
         for _ in 0..ATTEMPTS {
             let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
-            view.copied_bytes_max = bytes_max;
+            view.limits = limits;
             let mut txn = Txn::new(&mut view, &self.sender.permissions, &self.node.shared);
             txn.client = self.client;
             let answer = call.run_timed(&mut txn);
@@ -334,7 +342,7 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Uncon
     }
     let mut early = Unconfirmed::default();
     for read in reads {
-        let reply = reader.evaluate_within(read, None, 2 * EARLY_BYTES_MAX)?;
+        let reply = reader.evaluate_within(read, None, &EARLY_LIMITS)?;
         let bytes = reply.stored_bytes();
         if early.replies.bytes.len() + bytes > EARLY_BYTES_MAX {
             return None;

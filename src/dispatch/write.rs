@@ -23,16 +23,19 @@ use crate::service::replies::reply::{Reply, WriteResult};
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::session::SharedState;
 use crate::storage::files::origin::{RequestId, append_direct};
-use crate::storage::files::record::bind_term;
+use crate::storage::files::record::{Op, bind_term};
 use crate::storage::files::reserved::database_key;
+use apexkv_client::protocol::TXN_PARTS_MAX;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A SET with all its options has no more.
 const FEW_ARGUMENTS: usize = 7;
-/// A typed put is at most this much longer than its key and value in a request.
-const TYPED_PUT_GROWTH: usize = 10;
+/// A typed put and its condition are at most this much longer than in a request, besides a second copy of the key.
+const TYPED_PUT_GROWTH: usize = 27;
+/// The least that a put takes in a native transaction.
+const NATIVE_PUT_BYTES_MIN: usize = 18;
 
 /// The number of the first request of a batch, and its purpose.
 #[derive(Clone, Copy)]
@@ -99,11 +102,21 @@ impl<'a> WriteBatch<'a> {
         let mut blind = BlindView::new(&shared.time);
         blind.level = level;
         let mut estimate = 0;
+        let mut converted_bytes = 0_usize;
         let mut key_bytes = 0;
         for (_, call) in blind_writes(requests) {
             estimate += call.args.wire().len() + 64;
-            if !matches!(call.command.keys, KeySpec::First) {
-                estimate += call.args.wire().len().min(OPERATIONS_MAX * TYPED_PUT_GROWTH);
+            match call.command.keys {
+                KeySpec::Pairs => {
+                    let keys = call.args.from(1).step_by(2).take(OPERATIONS_MAX);
+                    estimate += keys.map(|key| key.len() + TYPED_PUT_GROWTH).sum::<usize>().min(WRITE_BYTES_MAX);
+                }
+                KeySpec::Custom(_) => {
+                    let puts = TXN_PARTS_MAX.min(call.args.wire().len() / NATIVE_PUT_BYTES_MIN);
+                    estimate += puts * TYPED_PUT_GROWTH;
+                    converted_bytes = converted_bytes.max(2 * puts * size_of::<Op<'_>>());
+                }
+                _ => {}
             }
             if call.args.len() > FEW_ARGUMENTS {
                 // A DEL also copies its keys, to count them.
@@ -111,7 +124,7 @@ impl<'a> WriteBatch<'a> {
             }
         }
         let timeout = Duration::from_millis(requests.first().map_or(0, |first| first.timeout_ms).into());
-        step::cover(Claim::Request, estimate + key_bytes, timeout)?;
+        step::cover(Claim::Request, estimate + key_bytes + converted_bytes, timeout)?;
         blind.records.reserve(estimate);
         for (at, call) in blind_writes(requests) {
             let start = blind.records.len();

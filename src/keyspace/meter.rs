@@ -15,6 +15,18 @@ const BYTES_PER_STEP: usize = 1 << 10;
 
 const IN_STEPS: &str = "or work in steps: use smaller ranges, or SCAN, HSCAN, SSCAN and ZSCAN";
 
+/// What a read on a client's thread may take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DirectLimits {
+    pub(crate) bytes: usize,
+    /// Counts from the end of the first [`DIRECT_READ_ELEMENTS_MAX`] visits.
+    pub(crate) time: Duration,
+}
+
+impl DirectLimits {
+    pub(crate) const USUAL: DirectLimits = DirectLimits { bytes: DIRECT_READ_BYTES_MAX, time: DIRECT_READ_TIME_MAX };
+}
+
 /// Counts the work of a read on a client's thread. Large reads move to the executor, which runs one at a time and so
 /// bounds their memory.
 #[derive(Debug, Default)]
@@ -29,10 +41,10 @@ pub(crate) struct DirectMeter {
 
 impl DirectMeter {
     /// Counts elements that take time, but no memory.
-    pub(crate) fn count_visits(&mut self, count: usize) -> Result<(), Stop> {
+    pub(crate) fn count_visits(&mut self, count: usize, time_max: Duration) -> Result<(), Stop> {
         self.visits = self.visits.saturating_add(count);
         let is_long = self.visits > DIRECT_READ_ELEMENTS_MAX
-            && self.budget.get_or_insert_with(|| CpuBudget::new(DIRECT_READ_TIME_MAX)).is_used_up();
+            && self.budget.get_or_insert_with(|| CpuBudget::new(time_max)).is_used_up();
         if is_long { Err(Stop::NeedsExecutor) } else { Ok(()) }
     }
 

@@ -6,7 +6,7 @@ use crate::keyspace::database::{copy_keys, count_after, key_count};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
 use crate::keyspace::entry::Form;
-use crate::keyspace::meter::DirectMeter;
+use crate::keyspace::meter::{DirectLimits, DirectMeter};
 use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Stop};
 use crate::replica::event::TransactionReads;
@@ -34,8 +34,8 @@ pub(crate) struct SnapshotView<'a> {
     supplied: Option<Outcome>,
     has_looked_up: bool,
     level: u32,
-    /// The read ends with [`Stop::NeedsExecutor`] once it has copied more. It may lower the usual limit.
-    pub(crate) copied_bytes_max: usize,
+    /// At most the usual limits. Beyond them, the read ends with [`Stop::NeedsExecutor`].
+    pub(crate) limits: &'static DirectLimits,
     /// `None` until the command opens a collection.
     opened: Option<Box<Opened>>,
 }
@@ -90,7 +90,7 @@ impl Opened {
 
 impl<'a> SnapshotView<'a> {
     pub(crate) fn new(values: &'a Values, term: u64, level: u32, supplied: Option<Outcome>) -> SnapshotView<'a> {
-        SnapshotView { values, term, supplied, has_looked_up: false, level, copied_bytes_max: usize::MAX, opened: None }
+        SnapshotView { values, term, supplied, has_looked_up: false, level, limits: &DirectLimits::USUAL, opened: None }
     }
 
     pub(crate) fn has_opened_collections(&self) -> bool {
@@ -175,11 +175,11 @@ impl KeyspaceView for SnapshotView<'_> {
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         let meter = &mut self.opened.get_or_insert_default().meter;
         meter.charge(elements, bytes)?;
-        if meter.kept_bytes() > self.copied_bytes_max { Err(Stop::NeedsExecutor) } else { Ok(()) }
+        if meter.kept_bytes() > self.limits.bytes { Err(Stop::NeedsExecutor) } else { Ok(()) }
     }
 
     fn count_visits(&mut self, count: usize) -> Result<(), Stop> {
-        self.opened.get_or_insert_default().meter.count_visits(count)
+        self.opened.get_or_insert_default().meter.count_visits(count, self.limits.time)
     }
 
     fn kept_bytes(&self) -> usize {

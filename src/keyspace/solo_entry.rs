@@ -4,7 +4,6 @@
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::entry::Key;
 use crate::keyspace::txn::Stop;
-use crate::keyspace::typed_puts;
 use crate::storage::files::record::{Change, Op, Operation, RecordLimits, encode_ops_if_valid};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
@@ -38,8 +37,7 @@ impl SoloEntry {
             }
         }
         size.check_at_level(level)?;
-        let typed = typed_puts::convert(ops.iter().copied(), level);
-        let is_valid = encode_ops_if_valid(&mut entry.record, typed.as_deref().unwrap_or(ops), RecordLimits::at(level));
+        let is_valid = encode_ops_if_valid(&mut entry.record, ops, RecordLimits::at(level));
         if !is_valid {
             return Err(Stop::beyond_limit("a key is too long for the log; use a shorter one"));
         }

@@ -371,7 +371,7 @@ impl<'t> Txn<'t> {
     }
 
     /// Counts the memory of items that the command collects, with `bytes` in all. Outside the executor, the number of
-    /// visits bounds it already.
+    /// elements in [`Txn::charge`] bounds that memory.
     pub(crate) fn charge_items(&mut self, count: usize, bytes: usize) -> Result<(), Stop> {
         let Ok(meter) = self.meter() else { return Ok(()) };
         meter.charge(0, count.saturating_mul(ITEM_OVERHEAD).saturating_add(bytes))

@@ -1,7 +1,7 @@
 //! Decides when strings are stored by typed puts. A read of a plain put verifies and searches its whole record. A typed
 //! put has its own CRC and location, but takes 13 more bytes, and a condition on its key must repeat the key.
 
-use crate::service::limits::{BULK_OPERATIONS_MAX, has_room_for_value};
+use crate::service::limits::has_room_for_value;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, MAX_VALUE, Op, Operation, TypedPut};
 use crate::storage::files::value_type::ValueKind;
@@ -43,8 +43,7 @@ pub(super) fn convert<'a>(ops: impl ExactSizeIterator<Item = Op<'a>> + Clone, le
         converted.push(typed_form(op).unwrap_or(op));
     }
     let bytes = converted.iter().map(Op::bytes).sum::<usize>() + LATER_BYTES_MAX;
-    let has_room_for_ops = converted.len() <= BULK_OPERATIONS_MAX || Feature::LargeEntries.is_available_at(level);
-    (has_room_for_ops && bytes <= MAX_VALUE && has_room_for_value(bytes)).then_some(converted)
+    (bytes <= MAX_VALUE && has_room_for_value(bytes)).then_some(converted)
 }
 
 /// Returns the typed put with the effect of a plain put.

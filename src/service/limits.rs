@@ -17,7 +17,7 @@ pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(30);
 
 /// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read
 /// and then set with a TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands
-/// share the entry.
+/// share the entry. From level 2 on, typed puts may double the operations of a direct MSETNX.
 pub(crate) const OPERATIONS_MAX: usize = 4_000;
 pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
 /// Bytes of keys and values, if it changes several keys. At feature level 1, reading one of the values verifies the

@@ -104,8 +104,8 @@ impl Member {
 
     /// Collects a visited member, and counts its memory.
     pub(super) fn keep(txn: &mut Txn<'_>, element: &Lent<'_>) -> Result<Member, Stop> {
-        txn.charge(1, 0)?;
-        txn.charge_items(1, 2 * element.key.len())?;
+        txn.charge(1, element.key.len())?;
+        txn.charge_items(1, element.key.len())?;
         Ok(Member(element.to_element()))
     }
 

@@ -19,6 +19,7 @@ pub(crate) struct ListReply {
     pub(crate) items: PackedList,
     /// The memory of the run before this list. It includes the earlier replies of a transaction.
     earlier_bytes: usize,
+    elements: usize,
     charged_bytes: usize,
     /// The run will be repeated. Its remaining values stay in the store, so that all are loaded together.
     has_cold_value: bool,
@@ -30,10 +31,16 @@ impl ListReply {
         let earlier_bytes = txn.view.kept_bytes();
         txn.view.count_visits(count)?;
         txn.charge(0, count * ITEM_BYTES)?;
-        // A script unpacks the list.
+        // An element may need a reply of its own.
         txn.charge_items(0, count * size_of::<Reply<'_>>())?;
         let items = PackedList::new(shape, UNCHARGED_BYTES_MAX.min(count * USUAL_ELEMENT_BYTES));
-        Ok(ListReply { items, earlier_bytes, charged_bytes: count * ITEM_BYTES, has_cold_value: false })
+        Ok(ListReply {
+            items,
+            earlier_bytes,
+            elements: count,
+            charged_bytes: count * ITEM_BYTES,
+            has_cold_value: false,
+        })
     }
 
     /// Adds the value of an element.
@@ -98,6 +105,11 @@ impl ListReply {
 
     pub(super) fn finish(mut self, txn: &mut Txn<'_>) -> Result<PackedList, Stop> {
         self.charge(txn)?;
+        if txn.is_in_script {
+            // The list is unpacked while its buffer exists.
+            let further_replies = self.items.count().saturating_sub(self.elements);
+            txn.charge_items(0, further_replies * size_of::<Reply<'_>>() + self.items.buffer_bytes())?;
+        }
         // The executor keeps a reply until its commit.
         if txn.meter().is_ok() || self.earlier_bytes > UNCHARGED_BYTES_MAX {
             self.items.shrink();

@@ -15,6 +15,8 @@ use std::sync::Arc;
 /// A search first takes this many elements, and then doubles the number up to the maximum.
 const FIRST_PAGE: u64 = 16;
 const PAGE_MAX: u64 = 512;
+/// Reading this many bytes takes about as long as a visit.
+const BYTES_PER_VISIT: usize = 256;
 
 /// Which elements are visited, and in which order.
 #[derive(Clone, Debug)]
@@ -155,8 +157,7 @@ impl Lent<'_> {
         let (page, at, reader, is_reversed) = match &mut self.source {
             Source::Inline(value) => return Ok(Cow::Borrowed(*value)),
             Source::Changed(value) => {
-                // Using a KiB takes about as long as a visit.
-                txn.view.count_visits(value.len() >> 10)?;
+                txn.view.count_visits(value.len() / BYTES_PER_VISIT)?;
                 return Ok(Cow::Borrowed(&value[..]));
             }
             Source::Stored { page, at, reader, is_reversed } => (*page, *at, reader, *is_reversed),
@@ -168,6 +169,7 @@ impl Lent<'_> {
             let Some(span) = page.span_from(at, is_reversed) else {
                 return txn.briefly(|txn| Element::of_page(page, at).value(txn)).map(Cow::Owned);
             };
+            txn.view.count_visits(span.length() / BYTES_PER_VISIT)?;
             txn.view.admit_pages(&|| page.pages_of(&span))?;
             reader.load(page, span);
         }

@@ -1,6 +1,5 @@
 use super::*;
 use crate::keyspace::blind::BlindView;
-use crate::keyspace::solo_entry::SoloEntry;
 use crate::keyspace::txn::Txn;
 use crate::replica::permissions::Permissions;
 use crate::runtime::fixture::{rounds, seed};
@@ -17,11 +16,6 @@ fn blind_record(operations: &[Operation<'_>], level: u32) -> Vec<u8> {
     view.level = level;
     Txn::new(&mut view, &Permissions::Root, &shared).write(operations, |_| Reply::OK).expect_err("it is proposed");
     view.records
-}
-
-fn solo_record(operations: &[Operation<'_>], level: u32) -> Vec<u8> {
-    let ops: Vec<_> = operations.iter().copied().map(Op::from).collect();
-    SoloEntry::new(&ops, level).expect("it fits").record
 }
 
 #[test]
@@ -44,11 +38,10 @@ fn typed_puts_have_the_effect_of_plain_puts_and_bound_the_cost_of_a_read() {
                 _ => Operation::Remove { key },
             });
         }
-        let encode = if random.random() { blind_record } else { solo_record };
-        let at_level_1 = encode(&operations, 1);
+        let at_level_1 = blind_record(&operations, 1);
         assert!(record::ops(record::view(&at_level_1).0.payload).flatten().all(|op| op.typed().is_none()));
         fixture::apply(&mut plain, &at_level_1);
-        fixture::apply(&mut typed, &encode(&operations, 2));
+        fixture::apply(&mut typed, &blind_record(&operations, 2));
         for key in &keys {
             let [expected, found] = [&plain.store, &typed.store].map(|store| {
                 let located = store.lookup(key)?;

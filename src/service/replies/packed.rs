@@ -71,6 +71,10 @@ impl<T> Packed<T> {
         self.bytes
     }
 
+    pub(crate) fn buffer_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
     #[inline]
     fn append(&mut self, kind: u8, bytes: &[u8], text_bytes: usize) {
         let length = HEADER_BYTES + bytes.len();
@@ -101,6 +105,8 @@ impl<T> Packed<T> {
 
     pub(crate) fn push_other(&mut self, other: T) {
         self.append(OTHER, &[], 0);
+        // The size of `other` covers its framing.
+        self.bytes -= ITEM_BYTES - HEADER_BYTES;
         self.others.push(other);
     }
 

@@ -45,6 +45,12 @@ pub(crate) struct Span {
     first_record: u64,
 }
 
+impl Span {
+    pub(crate) fn length(&self) -> usize {
+        (self.bytes.end - self.bytes.start) as usize
+    }
+}
+
 /// Elements are named by their position in the page.
 #[derive(Debug, Default)]
 pub(crate) struct ElementPage {
@@ -158,7 +164,7 @@ impl SpanReader {
     }
 
     pub(crate) fn load(&mut self, page: &ElementPage, span: Span) {
-        let length = (span.bytes.end - span.bytes.start) as usize;
+        let length = span.length();
         self.copy.clear();
         let there =
             page.file(span.file).with_bytes(span.bytes.start, length, &mut |bytes| self.copy.extend_from_slice(bytes));
