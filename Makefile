@@ -261,6 +261,7 @@ bench-proxy: $(if $(NEW),,build) bullmq
 .PHONY: bench-clusters
 bench-clusters: $(if $(NEW),,build)
 	@python3 -B tests/bench/several_clusters.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
 .PHONY: bench-commands
 bench-commands: $(if $(NEW),,build)
 	@redis=$(or $(REDIS_8_SERVER),$$($(LOCATE) redis-8)) && PATH=$$(dirname "$$redis"):$$PATH \
