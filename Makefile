@@ -19,7 +19,7 @@ LEVEL_1_RELEASE := 5d66a8e
 
 .DEFAULT_GOAL := help
 .PHONY: help cargo python build test lint check root-test proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
-.PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
+.PHONY: bench-files bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: healing-test audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
@@ -123,6 +123,7 @@ help-all:
 	@echo '  bench-move         the pause of writes while a Redis with a million keys moves in and back: four minutes'
 	@echo '  bench-archive      SET beside a continuous backup; restores of one and ten million changes: five minutes'
 	@echo '  bench-capacity     20 million keys on three nodes, and 150 million on one: memory, restarts; needs 24 GiB of memory, 20 GB of disk'
+	@echo '  bench-files        20 GiB in segments of 1 MiB on one small node: files and garbage level off; needs 40 GB of disk'
 	@echo '  bench-stability    new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
 	@echo '  growth             throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                     for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'
@@ -195,7 +196,7 @@ UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/r
 	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade -- upgraded $(3) --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	$(call UPGRADE,$(RELEASED),4,proxy::)
+	$(call UPGRADE,$(RELEASED),4,proxy:: large::)
 	$(call UPGRADE,$(LEVEL_3_RELEASE),3)
 	$(call UPGRADE,$(LEVEL_2_RELEASE),2)
 	$(call UPGRADE,$(LEVEL_1_RELEASE),1)
@@ -335,6 +336,9 @@ bench-archive: $(if $(NEW),,build)
 
 bench-capacity: $(if $(NEW),,build)
 	@python3 -B tests/bench/capacity.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
+bench-files: $(if $(NEW),,build)
+	@python3 -B tests/bench/many_files.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-stability: $(if $(NEW),,build)
 	@python3 -B tests/bench/stability.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)

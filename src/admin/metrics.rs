@@ -45,6 +45,10 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
         let help = "How many voters may fail. Below 0, no majority is live, and the cluster is unavailable.";
         text.gauge("cluster_quorum_margin", help, spare as f64);
         add_watches(&mut text, &member.watches);
+        text.gauge("storage_files", "Segments and data files in the manifest.", member.peers.listed_files() as f64);
+        let help = "How long the last round of the scrub took, or the running round if that is longer.";
+        let round_ms = member.shared.space.scrub_round_ms.load(Ordering::Relaxed);
+        text.gauge("scrub_round_seconds", help, round_ms as f64 / 1e3);
         let help = "How much later than configured an election may begin, because nodes run late or links are slow.";
         text.gauge("election_delay_seconds", help, member.shared.time.election_delay().as_secs_f64());
     }

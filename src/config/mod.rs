@@ -201,7 +201,8 @@ pub struct Flags {
     pub redis_timeout: Duration,
     /// Size of a log segment, 1MiB to 1GiB [default: 64MiB, less with a small disk or little memory]
     ///
-    /// The default is 1/64 of the free disk space at the first start, and at most 1/64 of the memory.
+    /// The default is 1/64 of the free disk space at the first start, and at most 1/64 of the memory. It grows while
+    /// the log exceeds 1,024 segments.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_SEGMENT_BYTES")]
     pub segment_bytes: Option<u64>,
     /// Amount of log retained for lagging nodes [default: 4 segments, at most 256MiB]
@@ -210,7 +211,7 @@ pub struct Flags {
     /// gets a snapshot. A node retains at most one entry for 320 bytes of its memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RETAIN_LOG_BYTES")]
     pub retain_log_bytes: Option<u64>,
-    /// Disk space reserved for work that frees space; 0 for none [default: 2 segments]
+    /// Disk space reserved for work that frees space; 0 for none [default: 2 segments, more in a large store]
     ///
     /// The reserve is a file in the data directory. If there is no space for it, the log gets no new segment, and only
     /// deletions are accepted.

@@ -24,7 +24,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
-      # A run that hangs must not keep the next one from starting.
+      # A run that hangs must not keep the next one from starting. Raise this if a backup takes longer.
       activeDeadlineSeconds: 43200
       template:
         metadata:

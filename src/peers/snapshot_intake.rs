@@ -27,7 +27,13 @@ pub(crate) struct PartialSnapshot {
 
 impl PartialSnapshot {
     pub(crate) fn new(from: NodeId, begin: Begin, maker: &SnapshotMaker) -> PartialSnapshot {
-        PartialSnapshot { from, begin, writer: maker.begin(begin.last, begin.hash), bytes: 0, begun: Instant::now() }
+        PartialSnapshot {
+            from,
+            begin,
+            writer: maker.begin_sized(begin.last, begin.hash, begin.bytes),
+            bytes: 0,
+            begun: Instant::now(),
+        }
     }
 }
 

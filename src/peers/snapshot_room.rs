@@ -10,7 +10,7 @@
 
 use crate::raft::{EntryId, NodeId, quorum};
 use crate::replica::event::DataStatus;
-use crate::storage::compaction::snapshot_size::SnapshotRoom;
+use crate::storage::compaction::snapshot_size::{ManifestFit, SnapshotRoom};
 
 /// Beside the snapshot, the log needs an active and a prepared segment. The headroom is not required: a cluster that
 /// has filled its disks would otherwise never get its follower back.
@@ -50,6 +50,10 @@ pub(crate) enum NoRoom {
     DiskTooSmall(u64),
     /// The snapshot would fit without the quarantined files, which must stay.
     Quarantine(u64),
+    /// The manifest cannot list its files.
+    TooManyFiles {
+        is_quarantine_in_the_way: bool,
+    },
     /// The sender has release 0.4.0 or older. Holds the storage's error message.
     OldSender(String),
     /// The transfer has run out of space or another resource. Holds the storage's error message.
@@ -61,6 +65,7 @@ impl std::fmt::Display for NoRoom {
         match self {
             NoRoom::DiskTooSmall(bytes) => write!(f, "its disk lacks {bytes} bytes, even without its own files"),
             NoRoom::Quarantine(bytes) => write!(f, "its disk lacks {bytes} bytes, and its quarantined files must stay"),
+            NoRoom::TooManyFiles { .. } => f.write_str("its manifest cannot list so many files"),
             NoRoom::OldSender(reason) | NoRoom::DuringTransfer(reason) => f.write_str(reason),
         }
     }
@@ -73,12 +78,15 @@ pub(crate) fn decide(
     is_checked: bool,
     poll_whole_majority: impl FnOnce() -> bool,
 ) -> RoomDecision {
+    if room.manifest == ManifestFit::Never {
+        return RoomDecision::Refuse(NoRoom::TooManyFiles { is_quarantine_in_the_way: false });
+    }
     let is_quarantined = files == OwnFiles::Quarantined;
     // Quarantined files outlast the installation, until the new log has come as far as they had.
     let peak = if is_quarantined { room.needed.max(room.own_files) } else { room.needed };
     // One more segment covers the error of the measurement. A transfer that fails at its very end would be repeated
     // for ever.
-    if room.free >= peak.saturating_add(room.segment) {
+    if room.free >= peak.saturating_add(room.segment) && room.manifest == ManifestFit::Fits {
         return RoomDecision::Receive;
     }
     let missing_now = room.needed.saturating_sub(room.free);
@@ -95,7 +103,13 @@ pub(crate) fn decide(
     } else {
         return RoomDecision::CheckFirst;
     };
-    if missing_now == 0 { RoomDecision::Receive } else { RoomDecision::Refuse(obstacle) }
+    if missing_now > 0 {
+        RoomDecision::Refuse(obstacle)
+    } else if room.manifest == ManifestFit::OnlyWithoutQuarantine {
+        RoomDecision::Refuse(NoRoom::TooManyFiles { is_quarantine_in_the_way: true })
+    } else {
+        RoomDecision::Receive
+    }
 }
 
 /// Whether a majority of the `voters` is running, is intact and has reached `floor`, by the data `statuses` of the other

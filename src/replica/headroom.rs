@@ -53,8 +53,9 @@ impl DiskSpace {
         voters.iter().rev().nth(voters.len() / 2).copied().unwrap_or(DiskSpace::UNKNOWN)
     }
 
-    pub(super) fn default_headroom(self, segment_bytes: u64) -> u64 {
-        (SEGMENTS * segment_bytes).min(self.size / DISK_DIVISOR)
+    /// The merges of a large store need `merge_bytes` more, or they would take the space of the workers.
+    pub(super) fn default_headroom(self, segment_bytes: u64, merge_bytes: u64) -> u64 {
+        (SEGMENTS * segment_bytes + merge_bytes).min(self.size / DISK_DIVISOR)
     }
 }
 

@@ -2,7 +2,6 @@
 //! quarantine. Other threads do the work, and nothing here blocks. At most one task of each kind runs at a time.
 
 use crate::raft::EntryId;
-use crate::storage::compaction::merge::TombstonePass;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -38,6 +37,10 @@ pub(super) struct Scrub {
     pub(super) after: u32,
     /// When the next round may start.
     pub(super) next_round: u64,
+    /// When the running round began, unless it has skipped the first files.
+    pub(super) began: Option<u64>,
+    /// The duration of the last whole round.
+    pub(super) round_ms: u64,
 }
 
 /// How much of the disk the history may take, in order to last until it is compacted: `--history-disk-bytes`.
@@ -71,7 +74,6 @@ pub(crate) struct Maintenance {
     /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone
     /// that work forever.
     pub(super) quiet_at: u64,
-    pub(super) tombstones: TombstonePass,
     /// Bytes of the files outside the log, from the latest [`crate::storage::log::Log::file_bytes`].
     pub(crate) file_bytes: u64,
     /// How many of these bytes a merge would keep.
@@ -104,6 +106,11 @@ impl Maintenance {
     /// Whether corruption in the log has stopped the writing of hints.
     pub(crate) fn lacks_hints(&self) -> bool {
         self.hint.blocked
+    }
+
+    /// The duration of the last whole round of the scrub, or of the running one if that has taken longer.
+    pub(super) fn scrub_round_ms(&self, now: u64) -> u64 {
+        self.scrub.round_ms.max(self.scrub.began.map_or(0, |began| now - began))
     }
 
     pub(crate) fn scrubbed(&mut self) {

@@ -10,6 +10,41 @@ const STEP_BYTES: u64 = 1 << 20;
 /// Clients count as writing if the log wrote more batches than this since the last check.
 const BUSY_BATCHES: u64 = 2;
 
+/// Above its limits, work with a deadline rests at least so many times as long as it has worked.
+const DEADLINE_REST_FACTOR: u32 = 9;
+
+/// When a task may exceed its limits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Haste {
+    Never,
+    /// After this time, the task is behind, and rests at most as long as it has worked.
+    After(Duration),
+    /// The task needs so many bytes per second to meet its deadline.
+    UpToRate(u64),
+}
+
+/// The work since the last check.
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    bytes: u64,
+    worked: Duration,
+    /// The time since the task began.
+    age: Duration,
+}
+
+impl Step {
+    fn rest(self, rate: u64, haste: Haste) -> Duration {
+        let rest_at =
+            |rate: u64| Duration::from_micros(self.bytes * 1_000_000 / rate.max(1)).saturating_sub(self.worked);
+        let longest = match haste {
+            Haste::After(delay) if self.age >= delay => self.worked,
+            Haste::UpToRate(needed) => rest_at(needed).max(DEADLINE_REST_FACTOR * self.worked),
+            Haste::After(_) | Haste::Never => Duration::MAX,
+        };
+        rest_at(rate).min(longest)
+    }
+}
+
 /// Limits in bytes per second.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RateLimits {
@@ -23,6 +58,8 @@ pub(crate) struct RateLimits {
 pub(crate) struct RateLimiter {
     metrics: Arc<Metrics>,
     rates: RateLimits,
+    haste: Haste,
+    created: Instant,
     /// Bytes since the last check.
     bytes: u64,
     begun: Instant,
@@ -30,10 +67,12 @@ pub(crate) struct RateLimiter {
 }
 
 impl RateLimiter {
-    pub(crate) fn new(metrics: &Arc<Metrics>, rates: RateLimits) -> RateLimiter {
+    pub(crate) fn new(metrics: &Arc<Metrics>, rates: RateLimits, haste: Haste) -> RateLimiter {
         RateLimiter {
             metrics: Arc::clone(metrics),
             rates,
+            haste,
+            created: Instant::now(),
             bytes: 0,
             begun: Instant::now(),
             batches: metrics.log_batches.get(),
@@ -48,10 +87,13 @@ impl RateLimiter {
         }
         let batches = self.metrics.log_batches.get();
         let rate = if batches - self.batches > BUSY_BATCHES { self.rates.busy } else { self.rates.idle };
-        let due = Duration::from_micros(self.bytes * 1_000_000 / rate);
-        std::thread::sleep(due.saturating_sub(self.begun.elapsed()));
+        let step = Step { bytes: self.bytes, worked: self.begun.elapsed(), age: self.created.elapsed() };
+        std::thread::sleep(step.rest(rate, self.haste));
         self.bytes = 0;
         self.begun = Instant::now();
         self.batches = batches;
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -282,6 +282,7 @@ impl<C: Clone> ReplicaDriver<C> {
         figures.data_bytes_peak.fetch_max(self.replica.data_bytes(), Relaxed);
         figures.is_cache_crowded_out.store(self.replica.is_cache_crowded_out(), Relaxed);
         figures.is_cache_at_capacity.store(self.replica.is_cache_at_capacity(), Relaxed);
+        figures.scrub_round_ms.store(self.replica.scrub_round_ms(), Relaxed);
         figures.evicted_keys.store(self.replica.evictor.evicted, Relaxed);
     }
 

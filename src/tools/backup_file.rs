@@ -25,7 +25,7 @@ use crate::storage::files::data_file::only_op;
 use crate::storage::files::record::{self, Change, Op, Operation};
 use crate::storage::files::reserved::{EPOCH, READ_ONLY, WATCH_FLOOR};
 use crate::storage::recovery::directory::{BootstrapRecord, InitialMember};
-use crate::storage::recovery::restore::{Restorer, goes_on_after};
+use crate::storage::recovery::restore::{Restorer, SizeFlags, goes_on_after};
 use sha2::{Digest, Sha256};
 use std::io::{BufWriter, Seek, Write};
 use std::path::Path;
@@ -54,12 +54,22 @@ pub(super) struct VerifiedBackup {
     aged_to_ms: u64,
     /// How often this file has been restored, including this time (`--again`).
     restore_count: u64,
+    pub(super) size_flags: SizeFlags,
 }
 
 impl VerifiedBackup {
     /// `input` is a regular file with these contents.
     pub(super) fn new(input: BackupInput, contents: BackupContents) -> VerifiedBackup {
-        VerifiedBackup { input, contents, replay: None, now_ms: None, clock: 0, aged_to_ms: 0, restore_count: 1 }
+        VerifiedBackup {
+            input,
+            contents,
+            replay: None,
+            now_ms: None,
+            clock: 0,
+            aged_to_ms: 0,
+            restore_count: 1,
+            size_flags: SizeFlags::default(),
+        }
     }
 
     /// Verifies every byte of a backup, and its SHA-256 if one is given. A pipe can be read only once, so it is copied
@@ -194,6 +204,11 @@ impl VerifiedBackup {
     ) -> Result<Ageing> {
         let bootstrap = self.bootstrap_record(members);
         let mut restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?.with_level(self.level());
+        let records = self.contents.locations.iter().map(|location| u64::from(location.bytes));
+        if let Err(error) = restorer.plan_files(records, self.size_flags) {
+            restorer.abandon();
+            return Err(error);
+        }
         let mut ageing = Ageing::to(self.clock, self.aged_to_ms, self.contents.clock.offsets);
         // Earlier releases restore the lower levels too, and all members must get the same keys.
         let sets_watch_floor = self.level() >= WATCH_FLOOR_LEVEL;

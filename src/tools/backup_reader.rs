@@ -46,6 +46,8 @@ pub(super) struct RecordLocation {
     pub(super) key_hash: [u8; 16],
     pub(super) version: u64,
     pub(super) offset: u64,
+    /// The length of the record.
+    pub(super) bytes: u32,
     /// Whether the record is a tombstone.
     is_tombstone: bool,
     /// Whether the key belongs to the system or is an element, and so is not a key of any database.
@@ -61,6 +63,7 @@ impl RecordLocation {
             key_hash: hash_key(op.key()),
             version: id.index,
             offset,
+            bytes: (record::HEADER_BYTES + op.bytes()) as u32,
             is_tombstone: op.untyped().change() == Some(Change::Removed),
             reserved: split_database(&restored).is_none(),
             renamed: restored != op.key(),

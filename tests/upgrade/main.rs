@@ -8,6 +8,7 @@
 #[allow(dead_code, unused_imports, reason = "the tests in `cluster` use the rest")]
 #[path = "../cluster/harness/mod.rs"]
 mod harness;
+mod large;
 mod level;
 mod load;
 mod nodes;

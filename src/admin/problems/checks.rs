@@ -20,6 +20,7 @@ use crate::service::bans::Bans;
 use crate::service::cluster::clock::PublishedTime;
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::storage::files::cluster_id;
+use crate::storage::files::manifest::{FEWER_FILES, FILES_MAX};
 use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::index::store::Store;
 use Urgency::{Critical, Notice, Warning};
@@ -132,6 +133,17 @@ pub(super) fn startup(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
+    disk_space(node).or_else(|| rate_files(node.member?.peers.listed_files()))
+}
+
+/// Above half of the manifest, a refill after corruption no longer fits beside the quarantined files.
+pub(super) fn rate_files(count: usize) -> Diagnosis {
+    let remedy = format!("Unless merges lower the number, {FEWER_FILES}.");
+    (count > FILES_MAX / 2)
+        .then(|| (Warning, format!("It has {count} files, and refuses writes at {FILES_MAX}. {remedy}")))
+}
+
+fn disk_space(node: &Observed<'_>) -> Diagnosis {
     if let Some(reason) = &node.position.no_room {
         let remedy = "Delete keys or enlarge the disk; it then resumes automatically.";
         return Some((Critical, format!("Its disk is full, so it cannot accept writes. {remedy} Details: {reason}.")));
@@ -272,6 +284,10 @@ fn snapshot_shortage(node: &Observed<'_>) -> Option<NoRoom> {
 
 fn describe_shortage(cause: &NoRoom) -> String {
     let (missing, advice) = match cause {
+        NoRoom::TooManyFiles { is_quarantine_in_the_way } => {
+            let remedy = if *is_quarantine_in_the_way { "start the other voters" } else { FEWER_FILES };
+            return format!("It cannot catch up, because {cause}. To make room for the leader's snapshot, {remedy}.");
+        }
         NoRoom::DiskTooSmall(bytes) => (HumanBytes(*bytes).to_string(), String::new()),
         NoRoom::Quarantine(bytes) => (
             HumanBytes(*bytes).to_string(),

@@ -151,6 +151,14 @@ fn four_changes_of_the_leader_are_a_notice_for_fifteen_minutes() {
 }
 
 #[test]
+fn half_of_the_manifest_raises_a_warning_that_other_nodes_can_show() {
+    assert_eq!(checks::rate_files(7_905), None);
+    let (urgency, text) = checks::rate_files(7_906).expect("a problem");
+    assert_eq!(urgency, Urgency::Warning);
+    assert!(text.contains("15810") && text.len() <= crate::peers::wire::node_stats::TROUBLE_MAX, "{text}");
+}
+
+#[test]
 fn the_manual_lists_every_cause() {
     let manual = include_str!("../../../docs/troubleshooting.md");
     for (cause, _) in CHECKS {

@@ -7,6 +7,7 @@ fn room() -> impl Strategy<Value = SnapshotRoom> {
         free,
         own_files,
         segment,
+        manifest: ManifestFit::Fits,
     })
 }
 
@@ -38,5 +39,20 @@ proptest! {
             let decision = decide(SnapshotRoom { free: room.free + missing, ..room }, files, true, || true);
             prop_assert!(matches!(decision, RoomDecision::Receive | RoomDecision::DropFiles));
         }
+    }
+}
+
+#[test]
+fn quarantined_files_make_room_in_the_manifest_only_beside_a_whole_majority() {
+    let refusal = |is_quarantine_in_the_way| RoomDecision::Refuse(NoRoom::TooManyFiles { is_quarantine_in_the_way });
+    for (manifest, with_majority, without) in [
+        (ManifestFit::Fits, RoomDecision::Receive, RoomDecision::Receive),
+        (ManifestFit::Crowded, RoomDecision::DropFiles, RoomDecision::Receive),
+        (ManifestFit::OnlyWithoutQuarantine, RoomDecision::DropFiles, refusal(true)),
+        (ManifestFit::Never, refusal(false), refusal(false)),
+    ] {
+        let room = SnapshotRoom { needed: 10, free: 100, own_files: 10, segment: 1, manifest };
+        assert_eq!(decide(room, OwnFiles::Quarantined, true, || true), with_majority);
+        assert_eq!(decide(room, OwnFiles::Quarantined, true, || false), without);
     }
 }

@@ -93,7 +93,7 @@ impl<C: Clone> Replica<C> {
         let has_space = self.has_space_to_lead(SPACE_TO_LEAD);
         let full = !has_space && self.preparing.is_disk_full();
         let stall = self.limits.disk_stall_ms;
-        let stalled = waited >= stall || self.preparing.is_stalled(self.now, stall, self.log.usual_bytes());
+        let stalled = waited >= stall || self.preparing.is_stalled(self.now, stall, self.log.grown_capacity);
         let able = has_space && !self.snapshots.is_installing() && waited < self.limits.disk_slow_ms && !stalled;
         self.node.set_disk(able, full || stalled);
         // A follower without space for one large value cannot accept the entries after it either. The leader must know

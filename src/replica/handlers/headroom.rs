@@ -79,7 +79,9 @@ impl<C: Clone> Replica<C> {
     fn level_of(&self, disk: DiskSpace) -> DiskLevel {
         let headroom = match self.headroom.configured_bytes {
             Some(bytes) => bytes,
-            None if Feature::Headroom.is_available_at(self.level()) => disk.default_headroom(self.log.usual_bytes()),
+            None if Feature::Headroom.is_available_at(self.level()) => {
+                disk.default_headroom(self.log.usual_bytes(), self.log.extra_merge_bytes())
+            }
             None => 0,
         };
         DiskLevel { free: disk.free, headroom }

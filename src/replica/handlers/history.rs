@@ -133,7 +133,10 @@ impl<C: Clone> Replica<C> {
         while let Some(release) = self.maintenance.history_releases.pop_front_if(due) {
             history.compact(release.revision);
         }
-        if self.space().shortens_history(0) {
+        if let Some(revision) = self.log.last_excess_pin() {
+            history.compact(revision);
+        }
+        if self.space().shortens_history(2 * self.log.extra_merge_bytes()) {
             history.compact(history.pins_dropped());
         } else if self.has_lasting_history() {
             let first_kept = self.first_kept_revision();

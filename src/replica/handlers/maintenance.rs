@@ -4,7 +4,7 @@ use crate::raft::{EntryId, NodeId, PeerProgress};
 use crate::replica::Replica;
 use crate::replica::maintenance::PROGRESS_INTERVALS;
 use crate::storage::log::Log;
-use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
+use crate::storage::log::jobs::{Completion, Discarded, Job};
 
 /// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
 const LAGGING_FACTOR: u64 = 4;
@@ -32,6 +32,7 @@ impl<C: Clone> Replica<C> {
         }
         self.send_snapshots(lagging);
         if self.snapshots.is_installing() {
+            self.log.void_filter_pass();
             self.install();
             return;
         }
@@ -148,9 +149,12 @@ impl<C: Clone> Replica<C> {
         let are_hints_withheld = self.withholds_hints();
         self.log.set_hints_withheld(are_hints_withheld);
         let is_eager = self.space().merges_eagerly() || self.merges_ahead_of_snapshot();
+        if is_eager {
+            self.log.void_filter_pass();
+        }
         if self.maintenance.merge.may_begin(self.now)
             && !self.pauses_merges_for_snapshot()
-            && let Some(job) = self.log.next_merge(is_eager).or_else(|| self.tombstone_merge())
+            && let Some(job) = self.log.next_merge(is_eager)
             && !self.defer_merge(&job)
         {
             self.maintenance.merge.running = true;
@@ -193,7 +197,7 @@ impl<C: Clone> Replica<C> {
     /// Seals the last segment of a quiet log if much garbage can be collected only after its hint. The hint removes
     /// that garbage, so an idle node does this once. Each node decides for itself, because segments are local.
     fn seal_if_quiet(&mut self) {
-        let is_worth_it = |log: &Log| log.garbage_awaiting_hint() >= log.usual_bytes() / QUIET_GAIN_DIVISOR;
+        let is_worth_it = |log: &Log| log.garbage_awaiting_hint() >= log.grown_capacity / QUIET_GAIN_DIVISOR;
         if self.is_quiet() && self.log.prepared() > 0 && is_worth_it(&self.log) {
             self.seal_early();
         }
@@ -205,11 +209,6 @@ impl<C: Clone> Replica<C> {
         if is_sealed {
             self.maintenance.merge.retry_at = self.now + self.limits.merge_look_ms;
         }
-    }
-
-    /// A merge that drops obsolete tombstones, if the log is quiet.
-    fn tombstone_merge(&mut self) -> Option<MergeJob> {
-        if self.is_quiet() { self.log.next_tombstone_merge(&mut self.maintenance.tombstones) } else { None }
     }
 
     /// Whether work goes on that may free space in a moment.
@@ -244,6 +243,10 @@ impl<C: Clone> Replica<C> {
         self.maintenance.scrub.after = self.log.scrub_start(random);
     }
 
+    pub(crate) fn scrub_round_ms(&self) -> u64 {
+        self.maintenance.scrub_round_ms(self.now)
+    }
+
     /// Requests the next file of the scrubber's round. There is a pause between rounds.
     fn request_scrub(&mut self) {
         let scrub = &mut self.maintenance.scrub;
@@ -252,16 +255,22 @@ impl<C: Clone> Replica<C> {
         }
         if scrub.after == 0 {
             scrub.next_round = self.now + self.limits.scrub_round_ms;
+            scrub.began = Some(self.now);
         }
         // Recovery has just checked the segments without a hint, so the first round skips them.
         let applied = if self.now >= self.limits.scrub_round_ms { self.applier.applied() } else { 0 };
         match self.log.next_scrub_up_to(scrub.after, applied) {
-            Some((id, job)) => {
+            Some((id, mut job)) => {
+                // A quarter of the round is left for the pauses between files.
+                job.needed_rate = self.log.disk_bytes() / (self.limits.scrub_round_ms / 4_000 * 3).max(1);
                 scrub.running = true;
                 scrub.after = id;
                 self.actions.scrub = Some(job);
             }
-            None => scrub.after = 0,
+            None => {
+                scrub.after = 0;
+                scrub.round_ms = scrub.began.take().map_or(0, |began| self.now - began);
+            }
         }
     }
 

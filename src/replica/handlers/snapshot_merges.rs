@@ -22,7 +22,7 @@ impl<C: Clone> Replica<C> {
         }
         let until = self.next_merge_deadline();
         let begun = self.snapshots.merges_ahead.remove(&peer);
-        let left = self.maintenance.file_bytes / self.log.usual_bytes();
+        let left = self.maintenance.file_bytes / self.log.output_bytes;
         let mut merges = begun.unwrap_or(MergesAhead { left, until });
         if self.maintenance.merge.running {
             merges.until = until;

@@ -249,6 +249,17 @@ fn the_scrub_reaches_every_file_of_a_node_that_restarts_after_each_file() {
     assert_eq!(first, all);
 }
 
+#[test]
+fn the_scrub_aims_at_its_round_and_reports_how_long_that_took() {
+    let mut single = Single::with(Limits { scrub_round_ms: 20_000, ..Limits::default() });
+    single.fill();
+    single.pass(25_000);
+    let rate = single.scrubs.pop().expect("a round has run").needed_rate;
+    assert!((10..20).contains(&(single.node.replica.log.disk_bytes() / rate)), "{rate}");
+    let round_ms = single.node.replica.scrub_round_ms();
+    assert!((4_000..10_000).contains(&round_ms), "{round_ms}");
+}
+
 /// Returns how long a node that restarts after each `uptime` must lead until a key with this TTL has expired.
 fn time_to_expire(ttl: u64, uptime: u64, stops_cleanly: bool) -> u64 {
     let mut single = Single::new();

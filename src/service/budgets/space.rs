@@ -24,6 +24,8 @@ pub(crate) struct PublishedSpace {
     pub(crate) evicted_keys: AtomicU64,
     pub(crate) is_cache_crowded_out: AtomicBool,
     pub(crate) is_cache_at_capacity: AtomicBool,
+    /// How long the scrub takes to read all files.
+    pub(crate) scrub_round_ms: AtomicU64,
     /// The cause of the latest lasting refusal, until the checks for problems take it.
     pub(crate) last_obstacle: Mutex<Option<Obstacle>>,
 }

@@ -5,9 +5,12 @@ use crate::storage::compaction::snapshot::{Snapshot, SnapshotMaker, SnapshotSize
 use crate::storage::disk::real::freed_by_removal;
 use crate::storage::files::data_file::{self, ValueFile};
 use crate::storage::files::hint;
+use crate::storage::files::manifest::{FILES_MAX, room_beside};
+use crate::storage::files::record::MAX_VALUE;
 use crate::storage::files::segment::{HEADER_BLOCK, data_id_of, id_of};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A file has a header block. On average, half of its last block and half of its hint's last block stay unused.
 const FILE_OVERHEAD: u64 = 2 * HEADER_BLOCK;
@@ -22,6 +25,17 @@ pub(crate) struct SnapshotRoom {
     pub(crate) own_files: u64,
     /// The length of a log segment.
     pub(crate) segment: u64,
+    pub(crate) manifest: ManifestFit,
+}
+
+/// Whether the receiver's manifest can list a snapshot's files. Their number is known only roughly in advance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ManifestFit {
+    Fits,
+    /// The quarantined files may be in the way.
+    Crowded,
+    OnlyWithoutQuarantine,
+    Never,
 }
 
 impl SnapshotMaker {
@@ -61,16 +75,55 @@ impl SnapshotMaker {
     /// Measures this node's room for a snapshot that lies in `files` files on its sender.
     pub(crate) fn room_for(&self, size: SnapshotSize, files: u32) -> SnapshotRoom {
         // This node may cut the records into shorter files than the sender.
-        let by_records = size.record_bytes / self.file_bytes;
-        let by_hints = size.hint_bytes / self.owner.sizing.hint_bytes_max();
+        let file_bytes = self.file_bytes_for(size.record_bytes);
+        let by_records = size.record_bytes / file_bytes;
+        let by_hints = size.hint_bytes / self.owner.sizing.data_hint_bytes_max();
         let overhead = u64::from(files).max(by_records).max(by_hints).saturating_mul(FILE_OVERHEAD);
-        let parts = [size.record_bytes, size.hint_bytes, overhead, self.reserve.missing()];
+        let reserve_growth = self.growth.reserve_for(file_bytes).saturating_sub(self.reserve.bytes());
+        let parts = [size.record_bytes, size.hint_bytes, overhead, self.reserve.missing(), reserve_growth];
+        // A record above the size of a file takes only one file, so the first attempt assumes such records.
+        let record_bytes_max = if self.has_overflowed.load(Relaxed) { 0 } else { MAX_VALUE as u64 };
+        let files_min = u64::from(files).max(size.record_bytes / file_bytes.max(record_bytes_max));
+        let files_max = u64::from(files).saturating_add(by_records).saturating_add(by_hints);
         SnapshotRoom {
             needed: parts.into_iter().fold(0, u64::saturating_add),
             // If the free space is unknown, proceed: a write will fail if the disk is full.
             free: self.owner.disk.free_bytes().unwrap_or(u64::MAX),
             own_files: self.own_file_bytes(),
-            segment: self.file_bytes,
+            segment: self.growth.usual_bytes(),
+            manifest: self.manifest_fit(files_min, files_max),
+        }
+    }
+
+    /// The size at which the data files for so many `bytes` of received records are closed.
+    pub(super) fn file_bytes_for(&self, bytes: u64) -> u64 {
+        self.growth.copied_bytes(bytes, self.owner.disk.free_bytes().unwrap_or(0))
+    }
+
+    /// The number of all files in this node's manifest.
+    pub(crate) fn listed_files(&self) -> usize {
+        self.listed.all.load(Relaxed)
+    }
+
+    /// How many files an installation can list. Quarantined files and prepared segments stay.
+    pub(super) fn manifest_room(&self) -> u64 {
+        let staying = self.listed.quarantined.load(Relaxed) + self.listed.open.load(Relaxed);
+        let dropped = self.listed_files().saturating_sub(staying);
+        room_beside(dropped, self.owner.sizing.file_weight).saturating_sub(staying) as u64
+    }
+
+    fn manifest_fit(&self, files_min: u64, files_max: u64) -> ManifestFit {
+        let quarantined = self.listed.quarantined.load(Relaxed) as u64;
+        let room = self.manifest_room();
+        let limit_for_segments = (FILES_MAX / self.owner.sizing.file_weight) as u64;
+        if files_min > room + quarantined {
+            ManifestFit::Never
+        } else if files_min > room {
+            ManifestFit::OnlyWithoutQuarantine
+        } else if quarantined > 0 && files_max.saturating_add(quarantined) >= limit_for_segments {
+            ManifestFit::Crowded
+        } else {
+            ManifestFit::Fits
         }
     }
 

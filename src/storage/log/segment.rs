@@ -2,6 +2,7 @@
 
 use crate::storage::files::batch;
 use crate::storage::files::data_file::ValueFile;
+use crate::storage::files::hint::HintCounts;
 use crate::storage::files::location::Extent;
 use crate::storage::files::segment::{HEADER_BLOCK, Segment};
 use crate::storage::files::state_hash::StateHash;
@@ -23,8 +24,8 @@ pub(in crate::storage) struct LogSegment {
     pub(in crate::storage) sealed: Option<u64>,
     /// Whether the segment has a hint. Hinted segments are a prefix of the log.
     pub(in crate::storage) hinted: bool,
-    /// The bytes that its removals would take in a data file, as tombstones, if this process has hinted it.
-    pub(in crate::storage) removal_bytes: u64,
+    /// Zero until the segment is hinted.
+    pub(in crate::storage) counts: HintCounts,
     /// The hash of the state after the last entry, once the segment is hinted.
     pub(in crate::storage) hash: StateHash,
 }
@@ -40,7 +41,7 @@ impl LogSegment {
             end: HEADER_BLOCK,
             sealed: None,
             hinted: false,
-            removal_bytes: 0,
+            counts: HintCounts::default(),
             hash: StateHash::UNKNOWN,
         }
     }
@@ -52,7 +53,11 @@ impl LogSegment {
 
     /// The segment as a [`ValueFile`].
     pub(in crate::storage) fn file(&self) -> ValueFile {
-        ValueFile { removal_bytes: self.removal_bytes, ..ValueFile::new(Arc::clone(&self.segment), self.extent()) }
+        ValueFile {
+            removal_bytes: self.counts.deletion_bytes,
+            counts: self.counts,
+            ..ValueFile::new(Arc::clone(&self.segment), self.extent())
+        }
     }
 
     /// The range of its entries and their end offset. The segment must not be empty.

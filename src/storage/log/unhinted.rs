@@ -34,6 +34,14 @@ impl Log {
         self.merging.history_pins.iter().map(|pin| pin.revision)
     }
 
+    /// The revision up to which the history must be compacted, because the files that it pins would crowd the manifest.
+    pub(crate) fn last_excess_pin(&self) -> Option<u64> {
+        let position = self.merging.history_pins.len().checked_sub(self.growth.many_files() + 1)?;
+        let mut revisions: Vec<u64> = self.pinning_revisions().collect();
+        revisions.sort_unstable();
+        Some(revisions[position])
+    }
+
     /// The length of the dropped files that the revisions from `first` on pin.
     pub(crate) fn bytes_pinned_from(&self, first: u64) -> u64 {
         self.merging.history_pins.iter().filter(|pin| pin.revision >= first).map(|pin| pin.bytes).sum()

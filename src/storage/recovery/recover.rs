@@ -11,7 +11,8 @@ use crate::storage::compaction::scrub::Scrubber;
 use crate::storage::compaction::snapshot::SnapshotMaker;
 use crate::storage::disk::{Disk, remove_all};
 use crate::storage::files::data_file::{FileNumbers, FileOwner, ValueFile};
-use crate::storage::files::hint::HintLog;
+use crate::storage::files::growth::Growth;
+use crate::storage::files::hint::{HintCounts, HintLog};
 use crate::storage::files::hint_merge::HintMerge;
 use crate::storage::files::identity::{Admission, BootstrapRecord, Identity};
 use crate::storage::files::manifest::{FileState, Manifest, ManifestEntry};
@@ -23,12 +24,12 @@ use crate::storage::files::state_hash::StateHash;
 use crate::storage::files::{batch, hint, manifest};
 use crate::storage::index::applier::Applier;
 use crate::storage::index::store::Store;
-use crate::storage::log::Log;
 use crate::storage::log::jobs::{Edit, MergeState};
 use crate::storage::log::preparer::Preparer;
 use crate::storage::log::segment::LogSegment;
 use crate::storage::log::stage::Stage;
 use crate::storage::log::writer::LogWriter;
+use crate::storage::log::{Log, store_size};
 use crate::storage::recovery::directory::{Lock, UnopenedLog};
 use crate::storage::recovery::scan::{LogScan, check_term, first_header, open_listed};
 use crate::storage::recovery::tail::{self, Tail};
@@ -234,14 +235,21 @@ impl UnopenedLog {
         let disk = Arc::clone(&writer.disk);
         let cluster = writer.cluster;
         let numbers = Arc::new(FileNumbers::new(next_id));
-        let reserve = Reserve::open(Arc::clone(&disk), options.reserve_bytes)?;
+        writer.listed.publish(&writer.manifest);
+        let growth = Arc::new(Growth::new(options, sizing));
+        growth.set_store(store_size(&segments, sorted.files.iter()));
+        let reserve = Reserve::open(Arc::clone(&disk), |found| growth.first_reserve(found))?;
         let segment_bytes = sizing.segment_bytes(options.segment_bytes);
         let capacity = |length: u64| length.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES);
         let mut log = Log {
             store: Arc::clone(&store),
             regular_capacity: capacity(options.segment_bytes),
+            grown_capacity: capacity(options.segment_bytes),
+            output_bytes: capacity(options.segment_bytes),
             prepared_capacity: capacity(segment_bytes),
             sizing,
+            growth: Arc::clone(&growth),
+            reserve: Arc::clone(&reserve),
             base,
             base_hash,
             terms,
@@ -262,6 +270,7 @@ impl UnopenedLog {
             spare_length: spare_length(options.segment_bytes),
             stage: Stage::default(),
         };
+        log.follow_growth();
         for segment in sorted.prepared {
             log.add_prepared(segment);
         }
@@ -270,7 +279,9 @@ impl UnopenedLog {
         let snapshots = SnapshotMaker {
             owner: owner.clone(),
             reserve: Arc::clone(&reserve),
-            file_bytes: options.segment_bytes,
+            growth: Arc::clone(&growth),
+            listed: Arc::clone(&writer.listed),
+            has_overflowed: Arc::default(),
             sizes: Arc::default(),
             began_in_quarantine: writer.manifest.has_quarantined_files(),
         };
@@ -284,8 +295,7 @@ impl UnopenedLog {
                 disk: Arc::clone(&disk),
                 cluster,
                 node,
-                usual_bytes: options.segment_bytes,
-                sizing,
+                growth,
                 spare_length: log.spare_length,
                 numbers,
                 reserve,
@@ -347,7 +357,7 @@ pub(in crate::storage) fn scan_sealed(
 ) -> Result<(LogScan, usize)> {
     let store = Arc::new(Store::default());
     store.history().set_limit(history_bytes);
-    let LoadedHints { logs, last_batch } = load_hints(disk, manifest, sorted, &store, sizing)?;
+    let LoadedHints { logs, counts, last_batch } = load_hints(disk, manifest, sorted, &store, sizing)?;
     let (hinted, hash) = logs.last().map_or((manifest.base.index, manifest.base_hash), |hint| (hint.last, hint.hash));
     let applier = Applier::new(Arc::clone(&store), hinted, hash);
     let mut scan = LogScan::new(cluster, manifest.base, manifest.applied, store, applier);
@@ -355,6 +365,9 @@ pub(in crate::storage) fn scan_sealed(
     let hints_used = logs.len();
     for (hint, (segment, _)) in logs.into_iter().zip(&sorted.sealed) {
         scan.hinted(segment, hint)?;
+    }
+    for (holder, counts) in scan.segments.iter_mut().zip(counts) {
+        holder.counts = counts;
     }
     for (segment, listed) in &sorted.sealed[hints_used..] {
         scan.sealed(segment, &listed.state)?;
@@ -366,6 +379,7 @@ pub(in crate::storage) fn scan_sealed(
 struct LoadedHints {
     /// The hints of the first segments of the log.
     logs: Vec<HintLog>,
+    counts: Vec<HintCounts>,
     /// The highest batch number in files outside the log.
     last_batch: u64,
 }
@@ -383,15 +397,16 @@ fn load_hints(
     sizing: Sizing,
 ) -> Result<LoadedHints> {
     let mut hints = HintMerge::new(disk, sorted.files.len() + sorted.sealed.len(), sizing);
-    let mut loaded = LoadedHints { logs: Vec::new(), last_batch: 0 };
+    let mut loaded = LoadedHints { logs: Vec::new(), counts: Vec::new(), last_batch: 0 };
     for file in &mut sorted.files {
         let hint = file.hint(disk)?;
         let tombstone_bytes = hint.tombstone_bytes();
         if file.segment.header().data {
             file.tombstone_bytes = tombstone_bytes;
         } else if tombstone_bytes > 0 {
-            file.removal_bytes = hint::removal_bytes(hint.keys());
+            file.removal_bytes = hint.counts.deletion_bytes;
         }
+        file.counts = hint.counts;
         file.segment.publish_written(batch::align(file.end));
         loaded.last_batch = loaded.last_batch.max(hint.log.last_batch);
         store.register_segment(Arc::clone(&file.segment));
@@ -408,6 +423,7 @@ fn load_hints(
             }
             Ok(mut hint) => {
                 hash_known = hint.log.hash.is_known();
+                loaded.counts.push(hint.counts);
                 loaded.logs.push(std::mem::take(&mut hint.log));
                 store.register_segment(Arc::clone(segment));
                 hints.add(segment.id(), &hint)?;

@@ -71,7 +71,7 @@ fn files_of_a_large_node_are_merged_one_at_a_time_into_files_with_small_hints() 
 
 #[test]
 fn short_segments_are_joined_only_once_they_are_many() {
-    let mut engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+    let mut engine = open(&SimulatedDisk::new(1), Sizing { file_weight: 8, ..SMALL_NODE });
     set_all(&mut engine, 0..100, &[1; 11_000]);
     compact(&mut engine);
     assert_eq!(engine.log.files.len(), 99);

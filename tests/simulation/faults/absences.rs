@@ -176,7 +176,7 @@ fn return_to_corrupt_leader(world: &mut World, absent: &[usize], dying: &[usize]
 }
 
 /// Flips a bit in each file that has a hint.
-fn rot_old_files(world: &mut World, node: usize, offset: u64) {
+pub(crate) fn rot_old_files(world: &mut World, node: usize, offset: u64) {
     let member = &mut world.members[node];
     let names = member.disk.list().unwrap_or_default();
     for name in &names {

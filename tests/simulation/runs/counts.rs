@@ -43,6 +43,7 @@ counts! {
     merges: "merges" COVERED,
     /// Merges during which the Raft thread handled other events.
     merges_disturbed: "of these disturbed" COVERED,
+    filter_passes: "passes over the hints",
     /// Turns of Raft threads during a merge.
     merge_rounds: "turns while merging",
     /// Files that were removed because the manifest no longer lists them.

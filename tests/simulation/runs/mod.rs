@@ -11,6 +11,7 @@
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
 //! | `proxied` | seeds in which connections behind a proxy resume through failovers in a row |
+//! | `growth` | seeds in which a store outgrows a scaled manifest |
 //! | `images` | seeds in which all disks return to images from different moments |
 //! | `counts`, `report` | statistics, and how they are printed |
 
@@ -18,6 +19,7 @@ mod busy;
 mod clones;
 pub(crate) mod counts;
 mod failovers;
+mod growth;
 mod images;
 mod proxied;
 pub(crate) mod report;

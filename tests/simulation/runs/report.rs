@@ -110,6 +110,10 @@ impl SwarmProgress {
         if self.counts.lease_reads == 0 { vec!["reads confirmed by a read lease"] } else { Vec::new() }
     }
 
+    pub(crate) fn missing_passes(&self) -> Vec<&'static str> {
+        if self.counts.filter_passes == 0 { vec!["passes over the hints"] } else { Vec::new() }
+    }
+
     pub(crate) fn missing_within_entries(&self) -> Vec<&'static str> {
         let counted = [("backups", self.counts.partial_backups), ("power cuts", self.counts.partial_power_cuts)];
         counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()

@@ -31,6 +31,7 @@ const NO_PANIC: &str = "no thread panics while it holds the lock";
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
         _ if plan.has_absences() => "no_absence",
+        Plan { file_weight: 2.., .. } => "no_sweep",
         Plan { freezes_faults: true, .. } => "no_margin",
         Plan { scarcity: Some(_), .. } => "no_shortage",
         Plan { wrong_wall_clocks: Some(_), .. } => "no_wall_clock",
@@ -130,6 +131,12 @@ fn no_absence_violates_anything() {
 fn no_shortage_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_SCARCE_SPACE;
     try_seeds(rounds(usual, thorough), Plan::with_scarce_space, thorough, SwarmProgress::missing_shortages);
+}
+
+/// Filters decide which tombstones are dropped, under all faults. No deleted key returns.
+#[test]
+fn no_sweep_violates_anything() {
+    try_seeds(rounds(4, 200), Plan::with_sweeps, 4, SwarmProgress::missing_passes);
 }
 
 /// Runs many seeds. `missing` returns the events that no seed has covered; after `enough` seeds, none may be left.

@@ -114,10 +114,16 @@ impl World {
         }
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
+        if self.plan.file_weight > 1
+            && let Ok(merged) = &merged
+        {
+            merger.assert_no_key_returns(&process.replica().log, merged);
+        }
         process.merger = Some(merger);
         match merged {
             Ok(merged) => {
                 self.counts.merges += 1;
+                self.counts.filter_passes += u64::from(merged.is_pass());
                 self.queue_job(node, Job::Merge(merged));
             }
             Err(PrepareError::Full(reason)) => {

@@ -389,6 +389,8 @@ pub(crate) fn start(world: &World, node: usize, seed: u64) -> Result<StartOutcom
         let key_bytes = plan.scarcity.map_or(0, |scarcity| scarcity.key_bytes as u64).max(32);
         directory.sizing = Sizing { has_fixed_segments: true, ..Sizing::of(2_048 * key_bytes) };
     }
+    directory.sizing.file_weight = plan.file_weight;
+    directory.sizing.has_fixed_reserve = plan.file_weight == 1;
     let options = Options { segment_bytes: plan.segment_bytes, reserve_bytes: plan.reserve_bytes };
     let known_members = KnownMembers::new(bootstrap, directory.seen()?);
     let opened = match directory.open_log(&options)? {
@@ -464,7 +466,7 @@ pub(crate) fn assemble(
     }
     let replica = Replica::with_options(core, opened.log, applier, options);
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
-    if plan.lasting_history.is_some() {
+    if plan.lasting_history.is_some() || plan.file_weight > 1 {
         opened.store.history().set_limit(u64::MAX);
     }
     // Each process cuts strings at other offsets.

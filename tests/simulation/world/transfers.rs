@@ -244,6 +244,7 @@ impl World {
         let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
         let Some(snapshot) = &self.transfers[number].snapshot else { return };
         let (last, hash, files) = (snapshot.last, snapshot.hash, snapshot.files());
+        let bytes = snapshot.least_bytes();
         let pause = self.latency(to, from);
         let Some(process) = &mut self.members[to].process else { return };
         let position = process.position.latest();
@@ -271,7 +272,8 @@ impl World {
             }
         }
         let process = self.members[to].running_mut();
-        let arriving = known.unwrap_or_else(|| Arriving { number, writer: process.snapshots.begin(last, hash) });
+        let arriving =
+            known.unwrap_or_else(|| Arriving { number, writer: process.snapshots.begin_sized(last, hash, bytes) });
         let position = arriving.writer.position();
         process.arriving = Some(arriving);
         self.counts.snapshots_resumed += u64::from(position != SnapshotPosition::default());

@@ -42,17 +42,17 @@ fn a_manifest_reads_back() {
 #[test]
 fn a_full_manifest_can_still_list_a_snapshot_of_the_same_size() {
     let mut manifest = Manifest::default();
-    while manifest.can_list_segment() {
+    while manifest.can_list_segment(1) {
         let id = manifest.segments.len() as u32 + 1;
         manifest.segments.push(ManifestEntry { id, node: 7, length: 1 << 20, state: FileState::Open });
         manifest.last_id = id;
     }
     let files = manifest.segments.len();
-    assert!(!manifest.fits(files), "the snapshot does not fit until the current files are dropped");
+    assert!(!manifest.fits(files, 1), "the snapshot does not fit until the current files are dropped");
     for listed in &mut manifest.segments {
         listed.state = FileState::Dropped;
     }
-    assert!(manifest.fits(files));
+    assert!(manifest.fits(files, 1));
     let payload = manifest.encode();
     assert!(payload.len() + files * ENTRY_BYTES <= CAPACITY);
     assert_eq!(Manifest::decode(&payload).expect("just encoded").segments.len(), files);
