@@ -78,7 +78,7 @@ help-all:
 	@echo '                     with CHANGES=1 machines also come, go and are replaced'
 	@echo '                     with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
 	@echo '                     with LARGE=1 entries are applied in tiny parts, with SCARCE=1 disks and the index are small'
-	@echo '                     KIND=no_absence, no_margin, images, proxied, clones, tied_clocks or scans: see docs/contributing/testing.md'
+	@echo '                     KIND=no_absence, no_margin, images, returns, proxied, clones, tied_clocks or scans: see docs/contributing/testing.md'
 	@echo '  model              visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo '  fuzz               fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), with AddressSanitizer; TARGET=all takes one after another'
 	@echo '  bugbank            inject known bugs and show which test catches each'

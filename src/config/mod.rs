@@ -207,8 +207,9 @@ pub struct Flags {
     pub segment_bytes: Option<u64>,
     /// Amount of log retained for lagging nodes [default: 4 segments, at most 256MiB]
     ///
-    /// Older entries are removed from the log, and their values are merged into data files. A node that lags further
-    /// gets a snapshot. A node retains at most one entry for 320 bytes of its memory.
+    /// Older entries are removed from the log, and their values are merged into data files. A node that lags by four
+    /// times this amount gets a snapshot. Without this flag, the log for a lagging node may grow to the size of the
+    /// data, while the disk has room. A node retains at most one entry for 320 bytes of its memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RETAIN_LOG_BYTES")]
     pub retain_log_bytes: Option<u64>,
     /// Disk space reserved for work that frees space; 0 for none [default: 2 segments, more in a large store]

@@ -5,8 +5,8 @@ use crate::net::stream::Stream;
 use crate::net::tls::uris::ShownUris;
 use crate::net::tls::{Tls, names};
 use crate::peers::wire::handshake::{
-    Hello, LinkClass, OFFERS_FORWARDING, ORDERS_POPS, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4,
-    TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS, TAKES_CURSORS, TAKES_SNAPSHOT_OFFERS, bare_hello,
+    CONTINUES_TRANSFERS, Hello, LinkClass, OFFERS_FORWARDING, ORDERS_POPS, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3,
+    SUPPORTS_LEVEL_4, TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS, TAKES_CURSORS, TAKES_SNAPSHOT_OFFERS, bare_hello,
 };
 use crate::raft::NodeId;
 use crate::storage::files::identity::Identity;
@@ -43,6 +43,7 @@ impl LocalEndpoint {
                 | OFFERS_FORWARDING
                 | TAKES_CURSORS
                 | ORDERS_POPS
+                | CONTINUES_TRANSFERS
                 | TAKES_CRASH_REPORTS
                 | TAKES_SNAPSHOT_OFFERS
                 | TAKES_CLIENT_DEADLINES,

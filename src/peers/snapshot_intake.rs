@@ -7,10 +7,13 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use crate::net::stream::Stream;
-use crate::peers::registry::Severable;
+use crate::peers::registry::{Registry, Severable};
 use crate::peers::snapshot_room::NoRoom;
+use crate::peers::snapshot_rules::Reception;
 use crate::peers::wire::snapshot::Begin;
 use crate::raft::NodeId;
+use crate::replica::position::Position;
+use crate::replica::retention::LogReport;
 use crate::storage::compaction::snapshot::{SnapshotMaker, SnapshotWriter};
 
 /// A partially received snapshot. Dropping it removes its files.
@@ -64,8 +67,8 @@ pub(crate) struct SnapshotIntake {
 struct IntakeState {
     /// The transfer being received, and its connection.
     current: Option<(Begin, Arc<Stream>)>,
-    /// An interrupted transfer, and when it was interrupted.
-    interrupted: Option<(PartialSnapshot, Instant)>,
+    interrupted: Option<PartialSnapshot>,
+    reception: Reception,
     /// Kept until another transfer starts.
     shortage: Option<RoomShortage>,
 }
@@ -79,12 +82,17 @@ impl SnapshotIntake {
         &self,
         from: NodeId,
         begin: Begin,
+        own_term: u64,
         stream: &Arc<Stream>,
         timeout: Duration,
     ) -> Result<Option<PartialSnapshot>, ClaimError> {
         let until = Instant::now() + timeout;
         let mut state = self.state.lock();
-        while let Some((current, other)) = &state.current {
+        loop {
+            if let Some(reason) = state.reception.refusal(begin, own_term) {
+                return Err(ClaimError::Refused(reason));
+            }
+            let Some((current, other)) = &state.current else { break };
             if current.term > begin.term {
                 let reason = format!(
                     "a snapshot of term {} is being received, this one is of term {}",
@@ -107,9 +115,21 @@ impl SnapshotIntake {
         }
         state.current = Some((begin, stream.clone()));
         let interrupted = state.interrupted.take();
+        let resumes = interrupted.as_ref().is_some_and(|partial| partial.from == from && partial.begin == begin);
+        if !resumes {
+            state.reception.end();
+        }
         drop(state);
         // The files of another snapshot are removed here, which may free enough disk space.
-        Ok(interrupted.map(|(partial, _)| partial).filter(|partial| partial.from == from && partial.begin == begin))
+        Ok(interrupted.filter(|_| resumes))
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Reception)) {
+        change(&mut self.state.lock().reception);
+    }
+
+    pub(crate) fn report(&self, position: &Position) -> LogReport {
+        self.state.lock().reception.report(position, Instant::now())
     }
 
     /// Records why the current snapshot does not fit, or that there will be room. The caller holds the claim.
@@ -134,21 +154,23 @@ impl SnapshotIntake {
         let mut state = self.state.lock();
         assert!(state.current.is_some(), "the snapshot intake was released twice");
         state.current = None;
-        state.interrupted = partial.map(|partial| (partial, Instant::now()));
+        if partial.is_some() {
+            state.reception.interrupt(Instant::now());
+        } else {
+            state.reception.end();
+        }
+        state.interrupted = partial;
         self.freed.notify_all();
     }
 
-    /// Removes a partial snapshot whose transfer has not resumed for `age`.
-    pub(crate) fn drop_older_than(&self, age: Duration) {
+    /// Removes a partial snapshot whose transfer will not resume.
+    pub(crate) fn drop_abandoned(&self, commit: u64, registry: &Registry) {
         let mut state = self.state.lock();
-        let old = state.interrupted.take_if(|(_, since)| since.elapsed() >= age);
+        let reason = state.reception.reason_to_drop(commit, |peer| registry.boot_of(peer), Instant::now());
+        let Some(reason) = reason else { return };
+        let Some(partial) = state.interrupted.take() else { return };
+        state.reception.end();
         drop(state);
-        if let Some((partial, _)) = old {
-            log::info!(
-                target: "snapshot_failed",
-                "the partial snapshot up to {} is removed: its transfer has not resumed for {age:?}",
-                partial.begin.last
-            );
-        }
+        log::info!(target: "snapshot_failed", "the partial snapshot up to {} is removed: {reason}", partial.begin.last);
     }
 }

@@ -5,6 +5,7 @@ use crate::raft::{EntryId, NodeId};
 use crate::replica::awaited::AwaitedIndex;
 use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseMessage};
+use crate::replica::retention::LogReport;
 use crate::runtime::mailbox::Sender;
 use crate::runtime::memory_plan::MemoryPlan;
 use crate::storage::compaction::applied_entries::AppliedEntries;
@@ -31,6 +32,8 @@ pub(crate) enum Control {
     Pin(PinRequest),
     PinEntries(EntriesRequest),
     AwaitIndex(AwaitedIndex),
+    /// The stats of this member have arrived.
+    LogReport(NodeId, LogReport),
     /// Another part of the snapshot for this follower was measured, checked or delivered.
     SnapshotProgress(NodeId),
     /// The leader of `term` has checked its snapshot up to `last`, which fits only without this node's files.

@@ -22,6 +22,8 @@ pub(crate) struct ReplicaOptions<C> {
     pub(crate) outage_max_ms: u64,
     /// `--headroom-bytes`, if it is set.
     pub(crate) headroom_bytes: Option<u64>,
+    /// Whether `--retain-log-bytes` is set.
+    pub(crate) has_fixed_retention: bool,
     pub(crate) history_budget: HistoryBudget,
     /// The budget of the history while an archiver is registered.
     pub(crate) archive_budget: HistoryBudget,
@@ -59,6 +61,7 @@ impl<C: Clone> Replica<C> {
         replica.metrics = options.metrics;
         replica.clock.real.outage_max = options.outage_max_ms;
         replica.headroom.configured_bytes = options.headroom_bytes;
+        replica.retention.is_fixed = options.has_fixed_retention;
         replica.maintenance.history_budget = options.history_budget;
         replica.maintenance.archive_budget = options.archive_budget;
         replica.preparing.bulk_load = options.bulk_load;

@@ -1,5 +1,4 @@
-//! The state of snapshots: which follower gets one, how long the log is kept for that follower, and when a received one
-//! is installed.
+//! The state of snapshots: which follower gets one, and when a received one is installed.
 //!
 //! While a received snapshot waits to be installed, no file maintenance starts and nothing is appended. A single
 //! manifest edit replaces all files, so they must not change after that edit is prepared. The process then restarts
@@ -13,47 +12,15 @@ use crate::storage::log::jobs::Discarded;
 use std::collections::BTreeMap;
 use std::sync::Weak;
 
-/// The log is no longer kept for a follower that has installed a snapshot and then accepted no entry for this long.
-const PINNED_MS: u64 = 60_000;
-
-/// A snapshot for a follower, from the start of sending until the follower has caught up with the log.
+/// A snapshot that this node sends, or has just sent.
 #[derive(Debug)]
 pub(super) struct SnapshotTransfer {
     /// The last entry that the snapshot includes.
     pub(super) last: u64,
-    /// The last entry that the follower is known to have, if the snapshot has arrived.
-    pub(super) reached: u64,
-    /// When `reached` last changed.
-    pub(super) advanced_at: u64,
-    /// Bytes of the snapshot's files.
-    pub(super) bytes: u64,
     /// Alive while the sender pins the files. After a failure, the sender pauses without them.
     pub(super) pin: Weak<()>,
     /// When sending ended.
     pub(super) ended: Option<u64>,
-}
-
-impl SnapshotTransfer {
-    /// Returns the first entry that must be kept in the log.
-    pub(super) fn needed(&self) -> u64 {
-        // While the snapshot is being sent, the follower needs the log after it.
-        if self.ended.is_some() { self.reached + 1 } else { self.last + 1 }
-    }
-
-    /// Whether the log is still kept for this follower, whose match index is `matched`. `compactable` is the last entry
-    /// that would otherwise be compacted.
-    pub(super) fn is_pinning(&mut self, matched: Option<u64>, compactable: u64, now: u64) -> bool {
-        if let Some(matched) = matched.filter(|matched| *matched > self.reached) {
-            self.reached = matched;
-            self.advanced_at = now;
-        }
-        if self.ended.is_none() {
-            return true;
-        }
-        let Some(matched) = matched else { return false };
-        let caught_up = matched >= self.last && self.reached >= compactable;
-        !caught_up && now < self.advanced_at + PINNED_MS
-    }
 }
 
 /// A replacement of all files that waits for its turn.
@@ -111,8 +78,11 @@ impl Snapshots {
     pub(crate) fn ended(&mut self, peer: NodeId, now: u64) {
         if let Some(transfer) = self.transfers.get_mut(&peer) {
             transfer.ended = Some(now);
-            transfer.advanced_at = now;
         }
+    }
+
+    pub(super) fn is_sending_to(&self, peer: NodeId) -> bool {
+        self.transfers.get(&peer).is_some_and(|transfer| transfer.ended.is_none())
     }
 
     /// Tells the waiting threads that their snapshots are not needed.

@@ -6,6 +6,12 @@ use crate::replica::headroom::index_headroom;
 
 /// A disk has ample space if this many segments are free.
 const AMPLE_SEGMENTS: u64 = 16;
+/// From this share of a limit on, there is a warning.
+pub(crate) const WARNING_PERCENT: u64 = 80;
+/// Extra log is given up from this share on. Only merges free it, so they need a head start on the warning.
+const SPARE_PERCENT: u64 = WARNING_PERCENT - 10;
+/// With this much free space, it does not matter how much of a disk other programs have filled.
+pub(crate) const AMPLE_FREE_BYTES: u64 = 1 << 30;
 
 /// The last measurement of a disk.
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +141,21 @@ impl Space {
     /// seal waits until maintenance `has_settled`.
     pub(super) fn seals_early(&self, has_settled: bool) -> bool {
         self.is_own_disk_full || self.merges_lack_room || (has_settled && self.own.is_in_headroom())
+    }
+
+    /// Whether extra log leaves the disk far from a warning, from the headroom and from a shorter history. A disk
+    /// whose `size` is 0 has not been measured. `file_bytes` is the size of this node's files.
+    pub(super) fn has_disk_to_spare(&self, size: u64, file_bytes: u64, coming_bytes: u64) -> bool {
+        let free = self.own.free;
+        let used = if free / 2 < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { file_bytes };
+        let is_far_from_warning = used < used.saturating_add(free) / 100 * SPARE_PERCENT;
+        let margin = self.own.headroom.min(size).saturating_mul(2);
+        size > 0 && is_far_from_warning && !self.shortens_history(coming_bytes + margin)
+    }
+
+    /// Whether extra log leaves the index far from a warning and from eviction.
+    pub(super) fn has_memory_to_spare(&self) -> bool {
+        self.index_bytes < self.index_limit / 100 * SPARE_PERCENT
     }
 
     /// Whether the history must give up its files, if the disk has yet to take `coming_bytes`.

@@ -28,6 +28,8 @@ pub(crate) struct Surroundings {
     pub(crate) compact_revision: u64,
     /// The last entry that all archivers have; `None` if there is no archiver.
     pub(crate) archived: Option<u64>,
+    /// The last entry that all connected archivers have.
+    pub(crate) connected_archiver: Option<u64>,
 }
 
 impl Surroundings {

@@ -23,7 +23,7 @@ use crate::runtime::memory_plan::MemoryPlan;
 use crate::runtime::threads::spawn;
 use crate::runtime::{memory, notify};
 use crate::server::stats_sampler::StatsSampler;
-use crate::service::cluster::archivers;
+use crate::service::cluster::archivers::{self, ArchiverActivity};
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::cluster::topology::DOWN_AFTER;
 use crate::service::eviction;
@@ -48,6 +48,7 @@ struct Vitals {
     extras: StatsExtras,
     sampler: StatsSampler,
     disk_room: DiskRoom,
+    archivers: ArchiverActivity,
     journal: ProblemJournal,
     /// The line that systemd last got.
     notified: String,
@@ -67,6 +68,7 @@ pub(super) fn start(
         extras: StatsExtras::default(),
         sampler: StatsSampler::default(),
         disk_room: DiskRoom::default(),
+        archivers: ArchiverActivity::default(),
         journal: ProblemJournal::default(),
         notified: String::new(),
     };
@@ -89,6 +91,7 @@ impl Vitals {
             self.status.record_leader_progress();
             self.status.advance_trends(&problems);
             self.publish_eviction();
+            self.publish_connected_archiver();
             next = (next + INTERVAL).max(Instant::now());
             if is_member {
                 self.watch_space_until(next);
@@ -183,6 +186,7 @@ impl Vitals {
             critical: Some(problems.critical().map(str::to_owned).collect()),
             unix_ms: None,
             carried_ms: None,
+            log: None,
             links: self.links(),
         };
     }
@@ -242,6 +246,14 @@ impl Vitals {
         if let Ok(revision) = compact_revision(values) {
             self.surroundings.update(|surroundings| surroundings.compact_revision = revision);
         }
+    }
+
+    fn publish_connected_archiver(&mut self) {
+        let Some(member) = self.status.member.get() else { return };
+        let archives = archivers::list(&member.store, member.cluster);
+        let positions = archives.iter().map(|(_, archive)| (archive.id, archive.index));
+        let slowest = self.archivers.slowest_connected(positions, Instant::now());
+        self.surroundings.update(|surroundings| surroundings.connected_archiver = slowest);
     }
 
     fn expire_bans(&self) {

@@ -13,6 +13,7 @@ use crate::replica::controller::upgrade::UpgradeBlockers;
 use crate::replica::hold::Obstacle;
 use crate::replica::position::Position;
 use crate::replica::real_time::UncountedOutage;
+use crate::replica::space::{AMPLE_FREE_BYTES, WARNING_PERCENT};
 use crate::runtime::clocks::wall_clock_offset;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::notify;
@@ -28,8 +29,6 @@ use indicatif::{HumanBytes, HumanDuration};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// From this share of a limit on, there is a warning.
-const WARNING_PERCENT: u64 = 80;
 /// With eviction, a cache is meant to fill most of the index, and so of the memory.
 const EVICTING_WARNING_PERCENT: u64 = 95;
 /// A sync that has been pending for this long is a stall.
@@ -38,8 +37,6 @@ const DISK_STALL_THRESHOLD: Duration = Duration::from_secs(1);
 const LINK_DELAY: Duration = Duration::from_secs(1);
 /// In how many samples in a row the forwarding link must have been down.
 const UNLINKED_SECONDS: u64 = 2;
-/// With this much free space, it does not matter how much of a disk other programs have filled.
-const AMPLE_FREE_BYTES: u64 = 1 << 30;
 /// Nodes that start together have found each other after this many seconds.
 const CONNECT_SECONDS: u64 = 3;
 /// Even repeated elections are over after this many seconds.

@@ -180,7 +180,7 @@ fn a_transfer_continues_once_its_older_connection_has_finished_a_disk_write() {
     let mut pair = TransferPair::new();
     let stalled = Arc::new(pair.open().into());
     let shared = pair.node.peers.shared.clone();
-    shared.intake.claim(NodeId(2), BEGIN, &stalled, Duration::ZERO).expect("no other connection receives");
+    shared.intake.claim(NodeId(2), BEGIN, 1, &stalled, Duration::ZERO).expect("no other connection receives");
     let mut partial = snapshot_intake::PartialSnapshot::new(NodeId(2), BEGIN, &shared.snapshots);
     let mut again = pair.open();
     send(&again, &SnapshotFrame::Begin(BEGIN));

@@ -9,8 +9,9 @@ use crate::peers::fixture::*;
 use crate::peers::port::PENDING_MAX;
 use crate::peers::wire::frame;
 use crate::peers::wire::handshake::{
-    FORWARD_LINK, Greeting, Hello, LinkClass, OFFERS_FORWARDING, ORDERS_POPS, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3,
-    SUPPORTS_LEVEL_4, TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS, TAKES_CURSORS, TAKES_SNAPSHOT_OFFERS,
+    CONTINUES_TRANSFERS, FORWARD_LINK, Greeting, Hello, LinkClass, OFFERS_FORWARDING, ORDERS_POPS, SUPPORTS_LEVEL_2,
+    SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS, TAKES_CURSORS,
+    TAKES_SNAPSHOT_OFFERS,
 };
 use crate::peers::*;
 use crate::runtime::mailbox::RecvTimeoutError;
@@ -104,6 +105,7 @@ fn open(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream
             | SUPPORTS_LEVEL_4
             | TAKES_CURSORS
             | ORDERS_POPS
+            | CONTINUES_TRANSFERS
             | TAKES_SNAPSHOT_OFFERS
             | TAKES_CRASH_REPORTS
             | TAKES_CLIENT_DEADLINES
@@ -207,6 +209,7 @@ fn a_node_without_a_service_offers_a_link_but_grants_none() {
             | SUPPORTS_LEVEL_4
             | TAKES_CURSORS
             | ORDERS_POPS
+            | CONTINUES_TRANSFERS
             | TAKES_SNAPSHOT_OFFERS
             | TAKES_CRASH_REPORTS
             | TAKES_CLIENT_DEADLINES

@@ -29,12 +29,14 @@
 //! | 11 | like tag 9, by the last agreed time that the sender carries; absent if it carries none, and up to 0.4.0 |
 //! | 13 | the sender's free memory, apart from passing work, in 8 bytes; absent up to 0.4.0 |
 //! | 14 | the size of the index at which the sender would have only the reserve of its memory left, in 8 bytes; absent up to 0.4.0 |
+//! | 15 | the sender's log: committed, durable and offered index (8 bytes each; 0 for no offer). During a transfer also its sender (4), last index (8), milliseconds of work (8), and whether it is connected (1). Absent up to 0.4.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::handshake::{get_list, put_item};
 use crate::raft::NodeId;
-use crate::storage::files::fields::{Fields, Put};
+use crate::replica::retention::{LogReport, TransferReport};
+use crate::storage::files::fields::{Fields, Malformed, Put};
 use std::sync::Arc;
 
 /// The frame kind of node stats.
@@ -56,6 +58,7 @@ const UNIX_MS: u16 = 9;
 const LINKS: u16 = 10;
 const CARRIED_MS: u16 = 11;
 const INDEX_STOP: u16 = 14;
+const LOG: u16 = 15;
 /// No clock shows a later time, and sums of such times cannot overflow.
 const UNIX_MS_MAX: u64 = 1 << 48;
 
@@ -84,6 +87,8 @@ pub(crate) struct StatsExtras {
     pub(crate) carried_ms: Option<u64>,
     /// The members with which the node is linked both ways; `None` if its release does not report links.
     pub(crate) links: Option<Vec<NodeId>>,
+    /// The node's log when it sent the stats.
+    pub(crate) log: Option<LogReport>,
 }
 
 /// What a node reports about itself.
@@ -223,6 +228,7 @@ impl NodeStats {
                 UNIX_MS => extras.unix_ms = Some(item.u64()?.min(UNIX_MS_MAX)),
                 CARRIED_MS => extras.carried_ms = Some(item.u64()?.min(UNIX_MS_MAX)),
                 LINKS => extras.links = Some(decode_members(item.rest())),
+                LOG => extras.log = Some(decode_log(item.rest())?),
                 _ => {}
             }
             Ok(())
@@ -268,8 +274,43 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         if let Some(bytes) = extras.index_stop {
             put_item(head, INDEX_STOP, &bytes.to_le_bytes());
         }
+        if let Some(report) = extras.log {
+            put_item(head, LOG, &encode_log(report));
+        }
     };
     frame::write(out, head, |_| Ok(()))
+}
+
+fn encode_log(report: LogReport) -> Vec<u8> {
+    let mut bytes = [report.committed, report.durable, report.offered.unwrap_or(0)].map(u64::to_le_bytes).concat();
+    if let Some(transfer) = report.transfer {
+        bytes.put_u32(transfer.sender.0);
+        bytes.put_u64(transfer.last);
+        bytes.put_u64(transfer.worked_ms);
+        bytes.push(u8::from(transfer.is_connected));
+    }
+    bytes
+}
+
+fn decode_log(bytes: &[u8]) -> std::result::Result<LogReport, Malformed> {
+    let mut fields = Fields::new(bytes);
+    let mut report = LogReport {
+        committed: fields.number()?,
+        durable: fields.number()?,
+        offered: Some(fields.number()?).filter(|last| *last > 0),
+        transfer: None,
+    };
+    let rest = fields.rest();
+    if !rest.is_empty() {
+        let mut fields = Fields::new(rest);
+        report.transfer = Some(TransferReport {
+            sender: NodeId(fields.u32()?),
+            last: fields.number()?,
+            worked_ms: fields.number()?,
+            is_connected: fields.flag()?,
+        });
+    }
+    Ok(report)
 }
 
 fn encode_members(members: &[NodeId]) -> Vec<u8> {

@@ -103,9 +103,10 @@ impl<C: Clone> Replica<C> {
         self.log.unhinted().last_sealed >= Some(self.first_withheld()) && !self.needs_prompt_hints()
     }
 
-    /// The length of the log, as far as it is not kept for the history.
-    pub(super) fn log_bytes_without_history(&self) -> u64 {
-        self.log.log_bytes() - if self.history_budget_bytes().is_some() { self.log.unhinted().bytes } else { 0 }
+    /// The length of the log from the entry `first` on, as far as it is not kept for the history.
+    pub(super) fn log_bytes_without_history(&self, first: u64) -> u64 {
+        let history_bytes = if self.history_budget_bytes().is_some() { self.log.unhinted().bytes } else { 0 };
+        self.log.log_bytes_from(first).saturating_sub(history_bytes)
     }
 
     /// Puts off a merge whose inputs the history would pin beyond its budget. Returns whether it did. Such a merge

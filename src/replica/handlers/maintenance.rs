@@ -1,16 +1,11 @@
 //! Starts file maintenance tasks when they are due, and handles their results.
 
-use crate::raft::{EntryId, NodeId, PeerProgress};
+use crate::raft::{EntryId, NodeId};
 use crate::replica::Replica;
 use crate::replica::maintenance::PROGRESS_INTERVALS;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Completion, Discarded, Job};
 
-/// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
-const LAGGING_FACTOR: u64 = 4;
-/// For a follower that receives a snapshot, the log may exceed its number of entries by this factor, and further as
-/// long as the memory has room for keys.
-const PINNED_FACTOR: u64 = 4;
 /// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a
 /// regular segment.
 const FULL_DISK_GAIN_DIVISOR: u64 = 4;
@@ -19,9 +14,6 @@ const QUIET_INTERVALS: u64 = 10;
 /// The last segment of a quiet log is sealed early if its hint lets merges free `1 / QUIET_GAIN_DIVISOR` of a segment.
 /// That costs a new segment, and shortens the history that is kept for followers.
 const QUIET_GAIN_DIVISOR: u64 = 2;
-/// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted
-/// none for this many ticks. The member may be restarting or freeing space, and has no space for a snapshot.
-const RESTART_TICKS: u32 = 60_000;
 
 impl<C: Clone> Replica<C> {
     /// Starts all maintenance that is due. `lagging` lists the followers that need a snapshot.
@@ -173,20 +165,11 @@ impl<C: Clone> Replica<C> {
         if self.maintenance.reclaiming_space {
             retain = retain.min(self.log.least_retained());
         }
-        let mut first_in_memory = self.pinned_log().min(self.first_affordable(1));
-        if self.space().rations_index() {
-            first_in_memory = first_in_memory.max(self.first_affordable(PINNED_FACTOR));
-        }
-        let forced = self.log.next_retirement(0, first_in_memory.max(self.maintenance.corrupt_through + 1));
-        if let Some(retirement) = forced.or_else(|| self.log.next_retirement(retain, needed)) {
+        let forced = self.log.next_retirement(0, needed.first_in_memory.max(self.maintenance.corrupt_through + 1));
+        if let Some(retirement) = forced.or_else(|| self.log.next_retirement(retain, needed.first)) {
             self.maintenance.retiring = true;
             self.actions.jobs.push(Job::Retire(retirement));
         }
-    }
-
-    /// Returns the first entry of a log that takes `factor` times its share of the memory.
-    fn first_affordable(&self, factor: u64) -> u64 {
-        self.log.last().index.saturating_sub(factor * self.log.sizing.retained_entries_max())
     }
 
     /// Whether writes are too few to drive compaction. A full disk has rules of its own.
@@ -272,27 +255,6 @@ impl<C: Clone> Replica<C> {
                 scrub.round_ms = scrub.began.take().map_or(0, |began| self.now - began);
             }
         }
-    }
-
-    /// Returns the first entry that must be kept even if the log exceeds its retention limit. Entries are kept for a
-    /// follower that is receiving or has just received a snapshot, while there is space, and for any follower that can
-    /// still catch up, unless the log is far too long.
-    fn needed_log(&mut self) -> u64 {
-        let node = &self.node;
-        let first = self.log.first();
-        let peers = node.config().voters.iter().chain(&node.config().learners);
-        let much_too_long =
-            self.log_bytes_without_history() > self.limits.retain_log_bytes.saturating_mul(LAGGING_FACTOR);
-        let crowded = self.maintenance.reclaiming_space && self.log.has_many_spares();
-        let is_waited_for = |contact: &PeerProgress| {
-            let is_recent = contact.still < RESTART_TICKS;
-            // The match index of a node that has just restarted is not known yet.
-            let can_catch_up = contact.matched + 1 >= first || (contact.matched == 0 && is_recent);
-            !much_too_long && can_catch_up && (!crowded || is_recent)
-        };
-        let waited_for = peers.filter_map(|peer| node.contact(*peer)).filter(is_waited_for);
-        let lacking = waited_for.map(|contact| contact.matched + 1).min().unwrap_or(u64::MAX);
-        self.pinned_log().min(lacking)
     }
 
     /// Clears the vote floor once the durable log has reached it: the node then has all entries again that it ever

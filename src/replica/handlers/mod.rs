@@ -19,6 +19,7 @@
 //! | `lateness.rs` | timers and the election timeout on a busy machine |
 //! | `orphans.rs` | garbage collection of the elements of deleted collections |
 //! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
+//! | `retention.rs` | how much log is kept for members and archivers |
 //! | `snapshot_merges.rs` | merges before and during the transfer of a snapshot |
 //! | `history.rs` | how long hints and merged files wait for the history |
 //! | `comparison.rs` | the nodes' state hashes |
@@ -46,6 +47,7 @@ mod read_only;
 mod reads;
 mod removers;
 mod restart;
+mod retention;
 mod snapshot_merges;
 mod snapshots;
 mod time;

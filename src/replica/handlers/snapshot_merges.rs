@@ -15,11 +15,6 @@ const FREE_PER_GARBAGE: u64 = 2;
 impl<C: Clone> Replica<C> {
     /// Whether the snapshot for `peer` waits for merges. Starts those merges if they are due.
     pub(super) fn postpones_snapshot(&mut self, peer: NodeId) -> bool {
-        let is_heard = self.node.contact(peer).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
-        if !is_heard {
-            self.snapshots.merges_ahead.remove(&peer);
-            return false;
-        }
         let until = self.next_merge_deadline();
         let begun = self.snapshots.merges_ahead.remove(&peer);
         let left = self.maintenance.file_bytes / self.log.output_bytes;

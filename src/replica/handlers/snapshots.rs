@@ -1,6 +1,6 @@
 //! Sends snapshots to followers, and installs a received one.
 
-use crate::raft::{EntryId, Envelope, Message, NodeId};
+use crate::raft::{Envelope, Message, NodeId};
 use crate::replica::Replica;
 use crate::replica::actions::{Outgoing, OutgoingSnapshot};
 use crate::replica::snapshots::{PendingInstall, SnapshotTransfer};
@@ -11,48 +11,30 @@ use crate::storage::log::jobs::Job;
 const RETRY_MS: u64 = 500;
 
 impl<C: Clone> Replica<C> {
-    /// Returns the first entry that followers need after their snapshots. If it were compacted, a follower would need
-    /// another snapshot as soon as it had installed one, and would never catch up.
-    pub(crate) fn pinned_log(&mut self) -> u64 {
-        let retain = self.limits.retain_log_bytes;
-        let compactable = self.log.next_retirement(retain, u64::MAX).map_or(0, |retirement| retirement.last());
-        self.snapshots
-            .transfers
-            .retain(|peer, transfer| transfer.is_pinning(self.node.matched(*peer), compactable, self.now));
-        if self.preparing.is_disk_full() {
-            return u64::MAX;
-        }
-        // Always allow a few segments, even if the log's retention limit is lower.
-        let max_bytes = retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor);
-        let log_bytes = self.log_bytes_without_history();
-        let kept =
-            self.snapshots.transfers.values().filter(|transfer| log_bytes <= max_bytes.saturating_add(transfer.bytes));
-        kept.map(SnapshotTransfer::needed).min().unwrap_or(u64::MAX)
-    }
-
     // ---- sending ----
 
     pub(crate) fn send_snapshots(&mut self, lagging: Vec<NodeId>) {
         for peer in lagging {
-            let waits = self.snapshots.transfers.get(&peer).is_some_and(|transfer| match transfer.ended {
-                None => true,
-                Some(ended) => self.now < ended + RETRY_MS,
-            });
-            if waits || self.postpones_snapshot(peer) {
+            self.snapshots.transfers.retain(|_, transfer| transfer.ended.is_none_or(|at| self.now < at + RETRY_MS));
+            // A silent follower may be loading a snapshot. A new offer would release the log after that snapshot.
+            if !self.hears(peer) {
+                self.snapshots.merges_ahead.remove(&peer);
+                continue;
+            }
+            if self.snapshots.transfers.contains_key(&peer) || self.awaits_earlier_transfer(peer) {
+                continue;
+            }
+            // Any earlier snapshot has failed, so merges may have the log after it.
+            self.retention.member(peer, self.log.first()).refill = None;
+            if self.postpones_snapshot(peer) {
                 continue;
             }
             // A snapshot lists every file, so it is created only when it is sent.
             let Some(snapshot) = self.log.snapshot() else { continue };
             let term = self.node.term();
             let last = snapshot.last;
-            let transfer = SnapshotTransfer {
-                last: last.index,
-                reached: last.index,
-                advanced_at: self.now,
-                bytes: snapshot.bytes(),
-                pin: snapshot.pin(),
-                ended: None,
-            };
+            self.retention.member(peer, self.log.first()).begin_refill(last.index, snapshot.bytes(), self.now);
+            let transfer = SnapshotTransfer { last: last.index, pin: snapshot.pin(), ended: None };
             self.snapshots.transfers.insert(peer, transfer);
             // A follower that already has the snapshot's last entry replies to this message. It would not reply to the
             // files, because it discards them.
@@ -62,11 +44,16 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    fn hears(&self, peer: NodeId) -> bool {
+        let is_recent = self.node.contact(peer).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
+        is_recent && !self.unlinked_peers.contains(&peer)
+    }
+
     // ---- receiving ----
 
     /// Stops the log for an installation, if this node needs the snapshot.
     pub(in crate::replica) fn request_install(&mut self, pending: PendingInstall, term: u64, unwanted: Sender<()>) {
-        if !self.snapshots.is_installing() && self.needs_snapshot(pending.last(), term) {
+        if !self.snapshots.is_installing() && self.needs_snapshot(&pending, term) {
             self.snapshots.pending = Some((pending, term));
         } else {
             self.actions.discard.add(pending.discard());
@@ -79,17 +66,26 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit
-    /// index, and the log lacks its last entry, so that appends could not continue the log. A forked node needs none,
-    /// because its files may hold the only copy of acknowledged writes.
-    fn needs_snapshot(&self, last: EntryId, term: u64) -> bool {
+    /// Whether this node needs the snapshot from the leader of `term`: it ends after this node's commit index, and the
+    /// log lacks its last entry, so that appends could not continue the log. A forked node needs none, because its
+    /// files may hold the only copy of acknowledged writes.
+    fn needs_snapshot(&self, pending: &PendingInstall, term: u64) -> bool {
+        let last = pending.last();
+        let is_term_valid = match pending {
+            // The state is committed, so it outlasts its term. `install` waits until the own term is durable.
+            PendingInstall::Snapshot(_) => self.node.term() >= term,
+            // An earlier leader could not begin the transfer that refills this node.
+            PendingInstall::DropFiles(_) => self.node.term() == term,
+        };
         let held = self.node.outline().contains(last) || last.index <= self.node.commit();
         // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the
         // next startup.
         let may_install = !self.node.is_leader() && !self.is_without_state();
         // The files may overtake the leader's offer.
         let is_forked = self.node.fork().is_some() || self.node.contradicts(last);
-        self.node.term() == term && may_install && !held && !is_forked
+        // A later leader's entries follow `last`, unless the sender is forked.
+        let has_later_entries = self.node.last().term > term;
+        is_term_valid && may_install && !held && !is_forked && !has_later_entries
     }
 
     /// Replaces all files as soon as no other work is running.
@@ -99,7 +95,7 @@ impl<C: Clone> Replica<C> {
             return;
         }
         let Some((pending, term)) = self.snapshots.pending.take() else { return };
-        if !self.needs_snapshot(pending.last(), term) {
+        if !self.needs_snapshot(&pending, term) {
             self.snapshots.release_senders();
             self.actions.discard.add(pending.discard());
             return;

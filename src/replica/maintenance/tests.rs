@@ -4,10 +4,12 @@
 use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, Settings, TermRun};
 use crate::replica::actions::{Outgoing, OutgoingSnapshot};
 use crate::replica::age::LEADS;
+use crate::replica::control::Control;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::replica::event::{DataStatus, Event, Incoming, MembershipRequest, Request};
 use crate::replica::fixture::Fixture;
 use crate::replica::headroom::DiskSpace;
+use crate::replica::maintenance::HistoryBudget;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
@@ -230,7 +232,7 @@ fn the_log_retains_no_more_entries_than_the_memory_allows() {
     assert!(leading.first() > last + 1, "a snapshot pins the log without end");
     let entries = leading.node.replica.position().last.index - leading.first();
     let share = sizing.retained_entries_max();
-    assert!((4 * share..5 * share).contains(&entries), "{entries} entries");
+    assert!((share..2 * share).contains(&entries), "{entries} entries");
 }
 
 #[test]
@@ -279,6 +281,71 @@ fn a_very_slow_snapshot_does_not_fill_the_disk_with_log() {
     leading.write(4 << 20);
     leading.pass(3_000);
     assert!(leading.first() > last + 1, "on a full disk nothing is kept for it");
+}
+
+/// Returns a leader with 20 MB of live data and a measured disk. The third node has all entries so far.
+fn with_store() -> LeaderFixture {
+    let mut leading = LeaderFixture::new();
+    leading.sending = Some(Vec::new());
+    for key in 0..200_u32 {
+        leading.third_has(leading.node.replica.node().last().index);
+        let mut records = Vec::new();
+        encode_operation(&mut records, &Operation::Set { key: &key.to_le_bytes(), value: &vec![7; 100_000] });
+        leading.node.request(vec![Request::Write { slot: 0 }], records);
+        leading.pass(10);
+    }
+    leading
+}
+
+#[test]
+fn extra_log_yields_to_the_disk_the_memory_and_the_flag() {
+    let shortages: [fn(&mut Fixture); 4] = [
+        |node| node.disk.set_free_bytes(Some(15 << 20)),
+        |node| node.replica.headroom.configured_bytes = Some(1 << 49),
+        |node| node.replica.log.sizing = Sizing::of(32_000),
+        |node| node.replica.retention.is_fixed = true,
+    ];
+    for (number, shortage) in shortages.into_iter().enumerate() {
+        let mut leading = with_store();
+        let missed = leading.node.replica.node().last().index;
+        leading.write(8 << 20);
+        leading.pass(2_000);
+        assert!(leading.first() <= missed);
+        shortage(&mut leading.node);
+        leading.pass(2_000);
+        assert!(leading.first() > missed, "shortage {number}");
+    }
+}
+
+#[test]
+fn the_log_is_kept_for_an_archiver_while_it_is_connected() {
+    let mut leading = with_store();
+    let archived = leading.node.replica.node().last();
+    leading.node.replica.maintenance.archive_budget = HistoryBudget::Bytes(1);
+    leading.node.replica.surroundings.connected_archiver = Some(archived.index);
+    leading.write(8 << 20);
+    leading.third_has(leading.node.replica.node().last().index);
+    for is_connected in [true, false] {
+        leading.node.replica.surroundings.connected_archiver = is_connected.then_some(archived.index);
+        leading.pass(2_000);
+        let replica = &leading.node.replica;
+        assert_eq!(replica.log.changes_after(&replica.applier, archived, 1).is_ok(), is_connected);
+    }
+}
+
+#[test]
+fn an_earlier_leader_may_finish_its_snapshot_but_makes_no_node_drop_its_files() {
+    let last = EntryId { term: 8, index: 50 };
+    for (term, installs, drops) in [(8, true, false), (9, true, true), (10, false, false)] {
+        let mut node = follower().node;
+        let received = node.snapshots.begin(last, StateHash::START);
+        let received = received.finish(node.replica.membership_entry().clone()).expect("the disk works");
+        node.replica.handle(Event::Received { received: Box::new(received), term, unwanted: bounded(1).0 });
+        assert_eq!((0..5).any(|_| node.turn().begin_anew), installs, "a snapshot of term {term}");
+        let mut node = follower().node;
+        node.replica.on_control(Control::DropFiles { last, term, unwanted: bounded(1).0 });
+        assert_eq!((0..5).any(|_| node.turn().begin_anew), drops, "a drop in term {term}");
+    }
 }
 
 #[test]

@@ -83,3 +83,18 @@ fn deletes_and_idle_merges_matter_only_in_a_shortage() {
     assert!(without_headroom.shortens_log(true) && !without_headroom.shortens_log(false));
     assert!(Space { own: disk(39), ..AMPLE }.seals_early(true));
 }
+
+#[test]
+fn extra_log_goes_well_before_the_warning() {
+    // Each case has the free space, the size of the disk and the size of this node's files, in MiB.
+    for (sizes, expected) in [
+        ([35_000, 100_000, 65_000], true),
+        ([29_000, 100_000, 71_000], false),
+        ([5_000, 100_000, 1_000], true),
+        ([1_500, 100_000, 1_000], false),
+        ([35_000, 0, 1_000], false),
+    ] {
+        let [free, size, files] = sizes.map(|mebibytes: u64| mebibytes << 20);
+        assert_eq!(Space { own: disk(free), ..AMPLE }.has_disk_to_spare(size, files, 0), expected, "{sizes:?}");
+    }
+}

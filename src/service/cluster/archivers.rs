@@ -7,6 +7,11 @@ use crate::replica::surroundings::PublishedSurroundings;
 use crate::storage::files::reserved::ARCHIVERS;
 use crate::storage::index::store::{Store, prefix_end};
 use byteorder::{ByteOrder, LE};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// An archiver reports every 10 s. It counts as connected for this long after its position has changed.
+const CONNECTED_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArchivePosition {
@@ -55,3 +60,31 @@ pub(crate) fn publish(store: &Store, cluster: u128, published: &PublishedSurroun
     let archived = list(store, cluster).iter().map(|(_, position)| position.index).min();
     published.update(|surroundings| surroundings.archived = archived);
 }
+
+/// Tells the connected archivers from the others. Only the leader has their connections, but every node sees their
+/// positions advance.
+#[derive(Debug, Default)]
+pub(crate) struct ArchiverActivity {
+    /// By the id of the archive: its index, and when this node saw the index change.
+    seen: BTreeMap<u64, (u64, Option<Instant>)>,
+}
+
+impl ArchiverActivity {
+    /// Takes the id and the index of each archive. Returns the lowest index among the connected archivers.
+    pub(crate) fn slowest_connected(
+        &mut self,
+        archives: impl Iterator<Item = (u64, u64)>,
+        now: Instant,
+    ) -> Option<u64> {
+        let before = std::mem::take(&mut self.seen);
+        for (id, index) in archives {
+            let changed_at = before.get(&id).and_then(|(old, at)| if *old == index { *at } else { Some(now) });
+            self.seen.insert(id, (index, changed_at));
+        }
+        let connected = self.seen.values().filter(|(_, at)| at.is_some_and(|at| now - at < CONNECTED_TIME));
+        connected.map(|(index, _)| *index).min()
+    }
+}
+
+#[cfg(test)]
+mod tests;

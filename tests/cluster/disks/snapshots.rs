@@ -221,6 +221,30 @@ fn a_new_leader_offers_its_own_snapshot_when_the_old_one_dies_in_the_middle() {
 }
 
 #[test]
+fn a_transfer_outlasts_a_handover() {
+    let (mut random, mut expected) = (StdRng::seed_from_u64(3), Expected::new());
+    let (mut cluster, links) = cluster();
+    let (leader, _) = cluster.wait_leader();
+    let (behind, successor) = ((leader + 1) % 3, (leader + 2) % 3);
+    // The successor must have the log after the snapshot, wherever its own segments end.
+    cluster.nodes[successor].kill();
+    cluster = cluster.with_flags(&["--retain-log-bytes", "1100KiB"]);
+    cluster.nodes[successor].start();
+    leave_behind(&mut cluster, behind, &mut random, 0, &mut expected);
+    let link = &links[&(leader, behind)];
+    link.set_rate(SLOW);
+    cluster.nodes[behind].start();
+    wait_middle(&cluster.nodes[behind], "a snapshot arrives");
+    link.set_rate(SLOW / 20);
+    cluster.transfer_to(successor);
+    assert_eq!(cluster.nodes[behind].count_logged("received a snapshot"), 0, "the transfer ended before the handover");
+    link.set_rate(0);
+    wait_equal(&cluster, behind);
+    assert_eq!(cluster.nodes[behind].count_logged("receiving a snapshot"), 1, "{}", cluster.nodes[behind].output());
+    compare(&mut cluster, &expected);
+}
+
+#[test]
 fn a_follower_that_missed_everything_since_bootstrap_needs_one_snapshot() {
     let (mut random, mut expected) = (StdRng::seed_from_u64(2), Expected::new());
     let mut cluster = Cluster::new(3).with_flags(&FLAGS);

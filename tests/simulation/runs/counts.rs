@@ -51,6 +51,7 @@ counts! {
     snapshots_begun: "snapshots begun",
     /// Connections that broke during a snapshot transfer.
     snapshots_interrupted: "snapshots interrupted" COVERED,
+    snapshots_from_start: "snapshots received from their start",
     /// Transfers that continued after a broken connection.
     snapshots_resumed: "snapshots resumed" COVERED,
     /// Snapshots for which the receiver had no disk space.

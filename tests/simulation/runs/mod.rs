@@ -13,6 +13,7 @@
 //! | `proxied` | seeds in which connections behind a proxy resume through failovers in a row |
 //! | `growth` | seeds in which a store outgrows a scaled manifest |
 //! | `images` | seeds in which all disks return to images from different moments |
+//! | `returns` | seeds in which a node returns to a store whose transfer and loading take long |
 //! | `counts`, `report` | statistics, and how they are printed |
 
 mod busy;
@@ -23,6 +24,7 @@ mod growth;
 mod images;
 mod proxied;
 pub(crate) mod report;
+mod returns;
 mod scans;
 pub(crate) mod schedules;
 mod slow_links;

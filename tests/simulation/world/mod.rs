@@ -9,6 +9,7 @@
 //! | `raft_host` | the host of a member's real Raft turn |
 //! | `disk_threads` | a member's preparer, hinter and merger |
 //! | `vitals` | a member's measurements and stats |
+//! | `log_reports` | the stats by which members keep their logs for each other |
 //! | `margins` | how many voters may fail, as each member sees it |
 //! | `drains` | members that drain before a stop or their removal |
 //! | `dropped_files` | nodes that drop their files to make room for a snapshot |
@@ -53,6 +54,7 @@ mod lasting_history;
 pub(crate) mod leases;
 mod listings;
 pub(crate) mod log_repair;
+mod log_reports;
 mod margins;
 pub(crate) mod members;
 pub(crate) mod network;

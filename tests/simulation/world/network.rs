@@ -477,6 +477,9 @@ impl World {
         };
         self.trace.note(&[3, number as u64, envelope.term, records.len() as u64]);
         self.count_refusal(to, &envelope.message);
+        if let Message::Snapshot { last } = envelope.message {
+            self.note_offer(to, last.index);
+        }
         let connection = &mut self.network.connections[number];
         let Some(process) = &self.members[to].process else { return };
         let promises = !matches!(envelope.message, Message::PreVote { .. } | Message::PreVoteReply { .. });

@@ -17,6 +17,7 @@ use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
 use apexkv::peers::snapshot_room::NoRoom;
+use apexkv::peers::snapshot_rules::Reception;
 use apexkv::peers::wire::handshake::{
     Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, bare_hello,
 };
@@ -187,6 +188,7 @@ pub(crate) struct NodeProcess {
     pub(crate) scrubbing: Option<ScrubJob>,
     /// A node receives one snapshot at a time.
     pub(crate) arriving: Option<Arriving>,
+    pub(super) reception: Reception,
     /// Why the last snapshot was refused. The status reports this.
     pub(crate) no_room: Option<NoRoom>,
     /// The times that the Raft turn has published. `shared.time` gets a copy that the real clock cannot age.
@@ -383,7 +385,7 @@ pub(crate) fn start(world: &World, node: usize, seed: u64) -> Result<StartOutcom
         Some(_) => directory.take_marks(),
         None => return Err(Error::Directory("the bootstrap record is gone".into())),
     };
-    if (plan.seed + node as u64).is_multiple_of(5) {
+    if (plan.seed + node as u64).is_multiple_of(5) && plan.large_store.is_none() {
         // A small node: its data files end after a few dozen keys, and its log retains about 200 entries.
         // Long keys need more memory for that, or each would get a file of its own.
         let key_bytes = plan.scarcity.map_or(0, |scarcity| scarcity.key_bytes as u64).max(32);
@@ -444,6 +446,7 @@ pub(crate) fn assemble(
         metrics: Arc::default(),
         outage_max_ms: plan.outage_max_ms,
         headroom_bytes: plan.scarcity.and_then(|scarcity| scarcity.headroom_bytes),
+        has_fixed_retention: false,
         history_budget: history_budget.unwrap_or(HistoryBudget::None),
         archive_budget: history_budget.unwrap_or(HistoryBudget::Bytes(u64::MAX)),
         bulk_load: BulkLoad::new(plan.bulk_batch_bytes),
@@ -518,6 +521,7 @@ pub(crate) fn assemble(
         merger_jobs: VecDeque::new(),
         scrubbing: None,
         arriving: None,
+        reception: Reception::default(),
         no_room: None,
         time,
         coordination: Requests::default(),

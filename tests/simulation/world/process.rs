@@ -65,6 +65,7 @@ impl World {
             member.disk.clear_faults();
         }
         member.clock = (0, now, member.clock.2);
+        self.measure_spare_room(node);
         self.connect_pipelines(node);
         if self.plan.has_follower_reads {
             self.schedule_read_step(node, 0, ReadStep::Read);
@@ -337,7 +338,7 @@ impl World {
                 .as_ref()
                 .is_some_and(|process| process.replica().position().damage.is_some());
             self.counts.restarts_for_repair += u64::from(corrupt);
-            self.die(node, Death::Kill, Some(MILLISECOND));
+            self.die(node, Death::Kill, Some(self.plan.large_store.map_or(MILLISECOND, |plan| plan.loading)));
         }
     }
 
@@ -431,9 +432,10 @@ impl World {
         }
     }
 
-    /// Persists changed peer watermarks.
+    /// Reports the log to the peers, and persists changed peer watermarks.
     pub(crate) fn flush_watermarks(&mut self, node: usize) {
         let hung = self.members[node].hung_until;
+        self.log_report_step(node);
         let at = (self.now + WATERMARKS_EVERY).max(hung);
         self.schedule_on(node, at, ProcessEvent::FlushWatermarks);
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.now >= hung) else { return };

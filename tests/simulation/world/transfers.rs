@@ -5,10 +5,14 @@
 //! after the last chunk that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot
 //! may be offered again.
 
+use std::time::Duration;
+
 use apexkv::error::Error;
 use apexkv::peers::members::identity::judge;
 use apexkv::peers::snapshot_room::RoomDecision;
+use apexkv::peers::snapshot_rules::{SnapshotSource, reason_to_stop, retry_timeout};
 use apexkv::peers::wire::handshake::LinkClass;
+use apexkv::peers::wire::snapshot::Begin;
 use apexkv::peers::wire::snapshot_offer::Offer;
 use apexkv::replica::actions::OutgoingSnapshot;
 use apexkv::replica::control::Control;
@@ -66,6 +70,10 @@ pub(crate) struct SnapshotTransfer {
     /// The number of the current connection. Steps of older connections are ignored.
     connection: u64,
     offer: Offer,
+    /// When the receiver first and last asked for records.
+    replies: Option<(Time, Time)>,
+    /// The receiver has begun, and both ends let the transfer outlast its term.
+    may_resume: bool,
     /// The snapshot has arrived completely.
     arrived: bool,
     /// Whether the sender took its disk for full meanwhile, so that it may have compacted the entries after the
@@ -115,6 +123,8 @@ impl World {
             reader: None,
             connection: 0,
             offer: Offer::default(),
+            replies: None,
+            may_resume: false,
             arrived: false,
             sender_was_full: false,
         });
@@ -167,14 +177,14 @@ impl World {
         }
     }
 
-    /// Checks that the leader keeps the entries after a snapshot until the transfer ends, unless its disk was full.
+    /// Checks that the sender keeps the entries after a snapshot until the transfer ends, unless its disk was full.
     /// Otherwise the receiver would immediately need another snapshot.
     fn check_log_retained(&self, number: usize) {
-        let SnapshotTransfer { from, term, snapshot, sender_was_full, .. } = &self.transfers[number];
+        let SnapshotTransfer { from, snapshot, sender_was_full, .. } = &self.transfers[number];
         let (Some(process), Some(snapshot)) = (&self.members[*from].process, snapshot) else { return };
         let core = process.replica().node();
         let base = core.outline().base().index;
-        let kept = *sender_was_full || !core.is_leader() || core.term() != *term || base <= snapshot.last.index;
+        let kept = *sender_was_full || base <= snapshot.last.index;
         assert!(kept, "the log of {from} begins after {base} while a snapshot up to {} is on its way", snapshot.last);
     }
 
@@ -197,14 +207,14 @@ impl World {
     }
 
     fn dial_transfer(&mut self, number: usize) {
-        let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
+        let SnapshotTransfer { from, to, .. } = self.transfers[number];
+        if self.must_stop(number) {
+            return self.end_transfer(number);
+        }
         if !self.introduce(from, to) {
             return self.break_transfer(number);
         }
         let Some(process) = &mut self.members[from].process else { return };
-        if process.position.latest().term != term {
-            return self.end_transfer(number);
-        }
         let transfer = &mut self.transfers[number];
         let Some(snapshot) = &transfer.snapshot else { return };
         match process.snapshots.measure(snapshot, &mut || Ok(())) {
@@ -245,21 +255,39 @@ impl World {
         let Some(snapshot) = &self.transfers[number].snapshot else { return };
         let (last, hash, files) = (snapshot.last, snapshot.hash, snapshot.files());
         let bytes = snapshot.least_bytes();
+        let begin = Begin { term, last, hash, transfer: number as u64, files, bytes };
+        let sender = self.members[from].running();
+        let outlasts_term = sender.has_new_release && self.members[to].running().has_new_release;
+        let source = SnapshotSource { node: number_of(from), boot: sender.identity.boot, outlasts_term };
+        let now = self.instant(to);
         let pause = self.latency(to, from);
         let Some(process) = &mut self.members[to].process else { return };
         let position = process.position.latest();
-        if position.term > term || process.position.fork().is_some() {
+        if process.position.fork().is_some() {
             return self.step_later(number, pause, TransferStep::Failed);
         }
         if last.index <= position.commit {
             self.counts.snapshots_repeated += u64::from(self.transfers[number].arrived);
             return self.step_later(number, pause, TransferStep::Done);
         }
+        if self.plan.large_store.is_some()
+            && self.transfers[number].arrived
+            && process.replica().snapshots.is_installing()
+        {
+            return self.break_transfer(number);
+        }
+        if process.arriving.is_none() {
+            process.reception.end();
+        }
+        if process.reception.refusal(begin, position.term).is_some() {
+            return self.step_later(number, pause, TransferStep::Failed);
+        }
         // The files of another unfinished transfer are removed.
         let known = process.arriving.take().filter(|arriving| arriving.number == number);
         if known.is_none() {
+            process.reception.end();
             match self.decide_room(to, self.transfers[number].offer, files) {
-                RoomDecision::Receive => {}
+                RoomDecision::Receive => self.counts.snapshots_from_start += 1,
                 RoomDecision::CheckFirst => {
                     self.counts.snapshots_checked += 1;
                     return self.step_later(number, pause, TransferStep::Check(SnapshotPosition::default()));
@@ -276,6 +304,9 @@ impl World {
             known.unwrap_or_else(|| Arriving { number, writer: process.snapshots.begin_sized(last, hash, bytes) });
         let position = arriving.writer.position();
         process.arriving = Some(arriving);
+        process.reception.connect(source, begin, now);
+        self.transfers[number].may_resume = outlasts_term;
+        self.send_log_report(to);
         self.counts.snapshots_resumed += u64::from(position != SnapshotPosition::default());
         self.step_later(number, pause, TransferStep::Resume(position));
     }
@@ -303,12 +334,16 @@ impl World {
         }
     }
 
-    /// Tells the sender's replica of progress. Returns whether the snapshot's term still lasts.
+    /// Tells the sender's replica of progress. Returns whether the sender goes on.
     fn report_progress(&mut self, number: usize) -> bool {
-        let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
-        let replica = self.members[from].running_mut().replica_mut();
-        replica.on_control(Control::SnapshotProgress(number_of(to)));
-        replica.node().term() == term
+        let SnapshotTransfer { from, to, .. } = self.transfers[number];
+        self.members[from].running_mut().replica_mut().on_control(Control::SnapshotProgress(number_of(to)));
+        !self.must_stop(number)
+    }
+
+    fn must_stop(&self, number: usize) -> bool {
+        let SnapshotTransfer { from, to, term, may_resume, .. } = self.transfers[number];
+        reason_to_stop(&self.members[from].running().position, number_of(to), term, may_resume).is_some()
     }
 
     fn cannot_read(&mut self, number: usize, error: &Error) {
@@ -317,9 +352,12 @@ impl World {
         self.report_corruption(from, error);
     }
 
-    /// Reads the next chunk on the sender. Its term may be over, which the receiver must notice.
+    /// Reads the next chunk on the sender.
     fn read_chunk(&mut self, number: usize, position: SnapshotPosition) {
-        self.report_progress(number);
+        if !self.report_progress(number) {
+            return self.end_transfer(number);
+        }
+        self.transfers[number].replies.get_or_insert((self.now, self.now)).1 = self.now;
         let pause = self.disk_time_of(number, true);
         let SnapshotTransfer { from, snapshot, reader, .. } = &mut self.transfers[number];
         let (from, Some(snapshot)) = (*from, snapshot) else { return };
@@ -353,6 +391,7 @@ impl World {
         let SnapshotTransfer { from, to, sender_incarnation, .. } = self.transfers[number];
         self.check_sender(from, sender_incarnation);
         let pause = self.disk_time_of(number, false);
+        let now = self.instant(to);
         let Some(process) = &mut self.members[to].process else { return };
         // Another transfer has replaced this one.
         let Some(arriving) = process.arriving.as_mut().filter(|arriving| arriving.number == number) else {
@@ -360,6 +399,7 @@ impl World {
         };
         match arriving.writer.take(position, records) {
             Ok(()) => {
+                process.reception.advance(now);
                 let position = arriving.writer.position();
                 self.step_later(number, pause, TransferStep::Resume(position));
             }
@@ -398,13 +438,14 @@ impl World {
         let SnapshotTransfer { to, term, sender_incarnation, from, .. } = self.transfers[number];
         self.check_sender(from, sender_incarnation);
         let pause = self.disk_time_of(number, false);
-        let repeated = self.random.per_mille(REPEATED);
+        let repeated = self.random.per_mille(REPEATED) || self.plan.large_store.is_some();
         let Some(process) = &mut self.members[to].process else { return };
         let Some(arriving) = process.arriving.take_if(|arriving| arriving.number == number) else {
             return self.step_later(number, pause, TransferStep::Failed);
         };
         match arriving.writer.finish(membership) {
             Ok(received) => {
+                process.reception.complete();
                 process.registry.inbox().received(received, term, bounded(1).0);
                 self.counts.snapshots_received += 1;
                 self.counts.snapshots_repeated += u64::from(self.transfers[number].arrived);
@@ -435,6 +476,10 @@ impl World {
 
     fn break_transfer(&mut self, number: usize) {
         self.counts.snapshots_interrupted += 1;
+        self.interrupt_reception(number);
+        if self.plan.large_store.is_some() {
+            return if self.has_timed_out(number) { self.end_transfer(number) } else { self.try_again(number) };
+        }
         let to = self.transfers[number].to;
         let forgotten = self.random.per_mille(FORGOTTEN);
         if let Some(process) = self.members[to].process.as_mut().filter(|_| forgotten) {
@@ -446,6 +491,27 @@ impl World {
             return self.step_later(number, pause, TransferStep::Failed);
         }
         self.try_again(number);
+    }
+
+    fn has_timed_out(&self, number: usize) -> bool {
+        let SnapshotTransfer { from, snapshot: Some(snapshot), replies: Some((first, last)), .. } =
+            &self.transfers[number]
+        else {
+            return true;
+        };
+        let position = self.members[*from].running().position.latest();
+        let timeout = retry_timeout(&position, snapshot.last.index, Duration::from_micros(last - first));
+        Duration::from_micros(self.now - last) > timeout
+    }
+
+    fn interrupt_reception(&mut self, number: usize) {
+        let to = self.transfers[number].to;
+        let now = self.instant(to);
+        if let Some(process) = &mut self.members[to].process
+            && process.arriving.as_ref().is_some_and(|arriving| arriving.number == number)
+        {
+            process.reception.interrupt(now);
+        }
     }
 
     fn try_again(&mut self, number: usize) {
@@ -465,6 +531,7 @@ impl World {
     }
 
     fn forget_transfer(&mut self, number: usize) {
+        self.interrupt_reception(number);
         let transfer = &mut self.transfers[number];
         (transfer.snapshot, transfer.reader) = (None, None);
     }
