@@ -54,6 +54,8 @@ pub(super) struct Refill {
     pub(super) snapshot_bytes: u64,
     /// How much log has piled up during the transfer and the loading.
     pub(super) backlog_bytes: u64,
+    /// Whether more than the offer has happened.
+    pub(super) has_begun: bool,
     offered_at: u64,
 }
 
@@ -90,7 +92,7 @@ impl MemberLog {
         let work = |transfer: TransferReport| (transfer.sender, transfer.last, transfer.worked_ms);
         let has_advanced = report.transfer.is_some() && report.transfer.map(work) != self.transfer.map(work);
         if has_advanced {
-            self.progress_at = now;
+            self.note_transfer(now);
             self.awaited_since = now;
         }
         self.transfer = report.transfer;
@@ -106,8 +108,15 @@ impl MemberLog {
     }
 
     pub(super) fn begin_refill(&mut self, last: u64, snapshot_bytes: u64, now: u64) {
-        let refill = Refill { last, snapshot_bytes, backlog_bytes: 0, offered_at: now };
+        let refill = Refill { last, snapshot_bytes, backlog_bytes: 0, has_begun: false, offered_at: now };
         *self = MemberLog { refill: Some(refill), progress_at: now, ..MemberLog::default() };
+    }
+
+    pub(super) fn note_transfer(&mut self, now: u64) {
+        self.progress_at = now;
+        if let Some(refill) = &mut self.refill {
+            refill.has_begun = true;
+        }
     }
 
     pub(super) fn note_progress(&mut self, now: u64) {

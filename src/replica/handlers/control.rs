@@ -27,7 +27,10 @@ impl<C: Clone> Replica<C> {
             Control::PinEntries(request) => self.entry_pins.push(request),
             Control::AwaitIndex(awaited) => self.awaited.push(awaited),
             Control::LogReport(peer, report) => self.on_log_report(peer, report),
-            Control::SnapshotProgress(peer) => self.node.note_snapshot_progress(peer),
+            Control::SnapshotProgress(peer) => {
+                self.retention.member(peer, self.log.first()).note_transfer(self.now);
+                self.node.note_snapshot_progress(peer);
+            }
             Control::DropFiles { last, term, unwanted } => {
                 self.request_install(PendingInstall::DropFiles(last), term, unwanted);
             }

@@ -19,6 +19,9 @@ impl<C: Clone> Replica<C> {
             // A silent follower may be loading a snapshot. A new offer would release the log after that snapshot.
             if !self.hears(peer) {
                 self.snapshots.merges_ahead.remove(&peer);
+                if !self.snapshots.transfers.contains_key(&peer) {
+                    self.retention.member(peer, self.log.first()).refill.take_if(|refill| !refill.has_begun);
+                }
                 continue;
             }
             if self.snapshots.transfers.contains_key(&peer) || self.awaits_earlier_transfer(peer) {
