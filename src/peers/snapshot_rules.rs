@@ -6,7 +6,7 @@
 use crate::peers::wire::snapshot::Begin;
 use crate::raft::NodeId;
 use crate::replica::position::{Position, PublishedPosition};
-use crate::replica::retention::{LogReport, TransferReport};
+use crate::replica::retention::{LOADING_MS_MIN, LogReport, TransferReport};
 use std::time::{Duration, Instant};
 
 /// A broken connection is redialed for this long, plus the time that the transfer has worked.
@@ -98,7 +98,7 @@ impl Reception {
     }
 
     pub(crate) fn advance(&mut self, now: Instant) {
-        if let Some(transfer) = &mut self.transfer {
+        if let Some(transfer) = self.transfer.as_mut().filter(|transfer| transfer.phase == Phase::Receiving) {
             transfer.worked = now - transfer.begun_at;
         }
     }
@@ -142,12 +142,16 @@ impl Reception {
     pub(crate) fn report(&self, position: &Position, now: Instant) -> LogReport {
         let committed = position.commit.min(position.durable);
         let transfer = self.transfer.filter(|transfer| transfer.source.outlasts_term).map(|transfer| {
-            let worked = if transfer.phase == Phase::Installing { now - transfer.begun_at } else { transfer.worked };
+            let is_delivered = transfer.phase == Phase::Installing;
+            // An installation shows no progress, so its time counts, unless it seems to hang.
+            let worked_max = transfer.worked + transfer.worked.max(Duration::from_millis(LOADING_MS_MIN));
+            let worked = if is_delivered { worked_max.min(now - transfer.begun_at) } else { transfer.worked };
             TransferReport {
                 sender: transfer.source.node,
                 last: transfer.begin.last.index,
                 worked_ms: worked.as_millis() as u64,
                 is_connected: !matches!(transfer.phase, Phase::InterruptedAt(_)),
+                is_delivered,
             }
         });
         // Until the first turn of the Raft thread, the position has only the last entry, which recovery has synced.

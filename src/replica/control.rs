@@ -36,6 +36,8 @@ pub(crate) enum Control {
     LogReport(NodeId, LogReport),
     /// Another part of the snapshot for this follower was measured, checked or delivered.
     SnapshotProgress(NodeId),
+    /// This follower has all records of its snapshot, and will restart to load them.
+    SnapshotDelivered(NodeId),
     /// The leader of `term` has checked its snapshot up to `last`, which fits only without this node's files.
     /// `unwanted` gets a message if this node keeps its files.
     DropFiles {

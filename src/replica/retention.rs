@@ -14,6 +14,10 @@ const REPORT_TIMEOUT_MS: u64 = 2_500;
 pub(super) const RESTART_MS: u64 = 60_000;
 /// A leader waits for a stalled transfer for `1 / WAIT_DIVISOR` of the time that a new transfer would take to get as far.
 const WAIT_DIVISOR: u64 = 2;
+/// While no write commits, that wait covers only the redial of a broken link.
+const OUTAGE_WAIT_MS: u64 = 15_000;
+/// Installing and loading a snapshot may take as long as its transfer, and at least this long.
+pub(crate) const LOADING_MS_MIN: u64 = 600_000;
 
 /// A member's report of its log, which is a part of its stats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,6 +48,8 @@ pub(crate) struct TransferReport {
     /// The time from the start of the transfer to its latest progress.
     pub(crate) worked_ms: u64,
     pub(crate) is_connected: bool,
+    /// All records have arrived.
+    pub(crate) is_delivered: bool,
 }
 
 /// A member's way from the offer of a snapshot until it has caught up with the log.
@@ -56,6 +62,7 @@ pub(super) struct Refill {
     pub(super) backlog_bytes: u64,
     /// Whether more than the offer has happened.
     pub(super) has_begun: bool,
+    is_delivered: bool,
     offered_at: u64,
 }
 
@@ -95,6 +102,9 @@ impl MemberLog {
             self.note_transfer(now);
             self.awaited_since = now;
         }
+        if report.transfer.is_some_and(|transfer| transfer.is_delivered) {
+            self.note_delivery();
+        }
         self.transfer = report.transfer;
         has_advanced
     }
@@ -108,7 +118,8 @@ impl MemberLog {
     }
 
     pub(super) fn begin_refill(&mut self, last: u64, snapshot_bytes: u64, now: u64) {
-        let refill = Refill { last, snapshot_bytes, backlog_bytes: 0, has_begun: false, offered_at: now };
+        let refill =
+            Refill { last, snapshot_bytes, backlog_bytes: 0, has_begun: false, is_delivered: false, offered_at: now };
         *self = MemberLog { refill: Some(refill), progress_at: now, ..MemberLog::default() };
     }
 
@@ -119,8 +130,10 @@ impl MemberLog {
         }
     }
 
-    pub(super) fn note_progress(&mut self, now: u64) {
-        self.progress_at = now;
+    pub(super) fn note_delivery(&mut self) {
+        if let Some(refill) = &mut self.refill {
+            refill.is_delivered = true;
+        }
     }
 
     /// The sender of an interrupted transfer may have been unable to reach the member, too.
@@ -154,18 +167,19 @@ impl MemberLog {
         refill.last.max(self.committed) + 1
     }
 
-    /// A member is silent while it loads a snapshot, and the longer the transfer took, the longer the loading takes.
+    /// A member is silent while it loads a snapshot.
     pub(super) fn is_advancing(&self, refill: Refill, now: u64) -> bool {
-        let loading_ms = if self.has_reached(refill.last) { 0 } else { self.progress_at - refill.offered_at };
+        let is_loading = refill.is_delivered && !self.has_reached(refill.last);
+        let loading_ms = if is_loading { LOADING_MS_MIN.max(self.progress_at - refill.offered_at) } else { 0 };
         now < self.progress_at + RESTART_MS + loading_ms
     }
 
-    /// Whether the leader `own`, whose log begins at `first`, leaves the member to an earlier leader's transfer.
-    pub(super) fn awaits_transfer(&self, own: NodeId, first: u64, now: u64) -> bool {
-        self.transfer.is_some_and(|transfer| {
+    /// Returns the transfer that the member reports, unless a leader should give up waiting for it.
+    pub(super) fn live_transfer(&self, is_commit_overdue: bool, now: u64) -> Option<TransferReport> {
+        self.transfer.filter(|transfer| {
             let report_ms = if transfer.is_connected { REPORT_TIMEOUT_MS } else { 0 };
-            let is_stalled = now >= self.awaited_since + report_ms + transfer.worked_ms / WAIT_DIVISOR;
-            transfer.sender != own && first <= transfer.last + 1 && !is_stalled
+            let wait_ms_max = if is_commit_overdue { OUTAGE_WAIT_MS } else { u64::MAX };
+            now < self.awaited_since + wait_ms_max.min(report_ms + transfer.worked_ms / WAIT_DIVISOR)
         })
     }
 }

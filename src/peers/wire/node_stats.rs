@@ -29,7 +29,7 @@
 //! | 11 | like tag 9, by the last agreed time that the sender carries; absent if it carries none, and up to 0.4.0 |
 //! | 13 | the sender's free memory, apart from passing work, in 8 bytes; absent up to 0.4.0 |
 //! | 14 | the size of the index at which the sender would have only the reserve of its memory left, in 8 bytes; absent up to 0.4.0 |
-//! | 15 | the sender's log: committed, durable and offered index (8 bytes each; 0 for no offer). During a transfer also its sender (4), last index (8), milliseconds of work (8), and whether it is connected (1). Absent up to 0.4.0 |
+//! | 15 | the sender's log: committed, durable and offered index (8 bytes each; 0 for no offer). During a transfer also its sender (4), last index (8), milliseconds of work (8), and whether it is connected (1) and has all records (1). Absent up to 0.4.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -288,6 +288,7 @@ fn encode_log(report: LogReport) -> Vec<u8> {
         bytes.put_u64(transfer.last);
         bytes.put_u64(transfer.worked_ms);
         bytes.push(u8::from(transfer.is_connected));
+        bytes.push(u8::from(transfer.is_delivered));
     }
     bytes
 }
@@ -308,6 +309,7 @@ fn decode_log(bytes: &[u8]) -> std::result::Result<LogReport, Malformed> {
             last: fields.number()?,
             worked_ms: fields.number()?,
             is_connected: fields.flag()?,
+            is_delivered: fields.flag()?,
         });
     }
     Ok(report)

@@ -31,6 +31,7 @@ impl<C: Clone> Replica<C> {
                 self.retention.member(peer, self.log.first()).note_transfer(self.now);
                 self.node.note_snapshot_progress(peer);
             }
+            Control::SnapshotDelivered(peer) => self.retention.member(peer, self.log.first()).note_delivery(),
             Control::DropFiles { last, term, unwanted } => {
                 self.request_install(PendingInstall::DropFiles(last), term, unwanted);
             }

@@ -7,8 +7,8 @@
 //! | a connected archiver | nothing | the size of the live data |
 //!
 //! Beyond the size of the live data, a snapshot is cheaper than the log. But writes that have outrun one snapshot would
-//! outrun the next one too, so a refill keeps its whole backlog. The leader's minimum for a refill yields only to a
-//! full disk, or a full cache could refill no node.
+//! outrun the next one too, so a refill keeps its whole backlog. While a refill advances, the leader's minimum
+//! yields only to a full disk, or a full cache could refill no node.
 
 use crate::raft::NodeId;
 use crate::replica::Replica;
@@ -46,7 +46,11 @@ impl<C: Clone> Replica<C> {
     /// Whether an earlier leader is sending `peer` a snapshot that this log continues.
     pub(super) fn awaits_earlier_transfer(&self, peer: NodeId) -> bool {
         let member = self.retention.members.get(&peer);
-        member.is_some_and(|member| member.awaits_transfer(self.node.id(), self.log.first(), self.now))
+        let transfer = member.and_then(|member| member.live_transfer(self.node.is_commit_overdue(), self.now));
+        transfer.is_some_and(|transfer| {
+            let is_from_peer = transfer.sender != self.node.id() && self.membership().member(transfer.sender).is_some();
+            is_from_peer && self.log.first() <= transfer.last + 1
+        })
     }
 
     /// No retirement may be running.
@@ -87,11 +91,8 @@ impl<C: Clone> Replica<C> {
             }
             let Some(mut refill) = member.refill else { continue };
             let is_sending = self.snapshots.is_sending_to(peer);
-            if is_sending {
-                member.note_progress(self.now);
-            }
             let has_loaded = member.has_reached(refill.last);
-            if !has_loaded && member.is_advancing(refill, self.now) {
+            if !has_loaded && (is_sending || member.is_advancing(refill, self.now)) {
                 refill.backlog_bytes = self.log.log_bytes_from(refill.last + 1);
             }
             let has_caught_up = has_loaded && (member.keeps_up() || member.has_reached(compactable));
@@ -126,7 +127,9 @@ impl<C: Clone> Replica<C> {
             return None;
         }
         let least_bytes = self.refill_bytes(refill);
-        let is_in_charge = is_sending || (self.node.is_leader() && member.is_advancing(refill, self.now));
+        // A program that embeds the replica reports no progress of its transfers.
+        let is_alive = member.is_advancing(refill, self.now) || (is_sending && !refill.has_begun);
+        let is_in_charge = is_alive && (is_sending || self.node.is_leader());
         if is_in_charge && self.log_bytes_without_history(next) <= least_bytes {
             return Some(next);
         }

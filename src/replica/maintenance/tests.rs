@@ -10,6 +10,7 @@ use crate::replica::event::{DataStatus, Event, Incoming, MembershipRequest, Requ
 use crate::replica::fixture::Fixture;
 use crate::replica::headroom::DiskSpace;
 use crate::replica::maintenance::HistoryBudget;
+use crate::replica::retention::{LogReport, TransferReport};
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
@@ -215,6 +216,36 @@ fn the_log_is_kept_for_a_minute_for_a_stalled_follower() {
     assert!(leading.first() <= last + 1);
     leading.pass(12_000);
     assert!(leading.first() > last + 1, "the log begins with {} still", leading.first());
+}
+
+#[test]
+fn without_spare_room_the_log_waits_for_a_loading_follower_but_not_for_a_dead_one() {
+    for (is_delivered, silence_ms, is_kept) in [(false, 65_000, false), (true, 650_000, true), (true, 665_000, false)] {
+        let mut leading = LeaderFixture::new();
+        let last = leading.until_offered();
+        leading.write(8 << 20);
+        leading.node.replica.on_control(Control::SnapshotProgress(THIRD));
+        if is_delivered {
+            leading.node.replica.on_control(Control::SnapshotDelivered(THIRD));
+        }
+        leading.node.replica.now += silence_ms;
+        leading.pass(2_000);
+        assert_eq!(leading.first() <= last + 1, is_kept, "after {silence_ms} ms");
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_commit_waits_only_seconds_for_a_dead_sender() {
+    let mut replica = LeaderFixture::new().node.replica;
+    let transfer =
+        TransferReport { sender: SECOND, last: 9, worked_ms: 7_200_000, is_connected: false, is_delivered: false };
+    replica.on_control(Control::LogReport(THIRD, LogReport { transfer: Some(transfer), ..LogReport::default() }));
+    let member = &replica.retention.members[&THIRD];
+    let waits = |is_overdue, seconds: u64| member.live_transfer(is_overdue, replica.now + seconds * 1_000).is_some();
+    assert_eq!(
+        [waits(true, 10), waits(true, 20), waits(false, 3_500), waits(false, 3_700)],
+        [true, false, true, false]
+    );
 }
 
 #[test]

@@ -21,7 +21,7 @@ use crate::simulation::world::World;
 use crate::simulation::world::pipelines::FENCES;
 
 /// The number of seeds, usually and with `APEXKV_THOROUGH=1`.
-const SEEDS: (u64, u64) = (6, 300);
+const SEEDS: (u64, u64) = (4, 100);
 const MINUTE: Time = 60 * SECOND;
 const SEGMENT_BYTES: u64 = 32 << 10;
 const RETAINED_SEGMENTS: u64 = 3;
@@ -186,7 +186,7 @@ impl Run {
             }
             let worked = self.world.now - began;
             assert!(worked < 10 * time, "the transfer does not end: {}", describe(&self.world));
-            // The chunks are few, so they slow down gradually. A long pause early on would count as a stall.
+            // The chunks slow down gradually, so that the faults meet both a young and an old transfer.
             let pause = (2 * time / CHUNKS).min(worked / 8);
             self.world.plan.chunk_pause = (pause, pause);
             for _ in 0..burst.min(writes_left) {

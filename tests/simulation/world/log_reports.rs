@@ -13,6 +13,10 @@ impl World {
     pub(super) fn log_report_step(&mut self, node: usize) {
         let now = self.instant(node);
         let process = self.members[node].running_mut();
+        if self.plan.large_store.is_some() {
+            // Each chunk stands for many, so bytes arrive all the time.
+            process.reception.advance(now);
+        }
         let commit = process.position.latest().commit;
         if process.reception.reason_to_drop(commit, |peer| process.registry.boot_of(peer), now).is_some() {
             process.arriving = None;
@@ -34,8 +38,10 @@ impl World {
         }
     }
 
-    pub(super) fn note_offer(&mut self, node: usize, last: u64) {
-        if let Some(process) = &mut self.members[node].process {
+    pub(super) fn note_offer(&mut self, node: usize, term: u64, last: u64) {
+        if let Some(process) = &mut self.members[node].process
+            && term >= process.position.latest().term
+        {
             process.reception.note_offer(last);
             self.send_log_report(node);
         }

@@ -478,7 +478,7 @@ impl World {
         self.trace.note(&[3, number as u64, envelope.term, records.len() as u64]);
         self.count_refusal(to, &envelope.message);
         if let Message::Snapshot { last } = envelope.message {
-            self.note_offer(to, last.index);
+            self.note_offer(to, envelope.term, last.index);
         }
         let connection = &mut self.network.connections[number];
         let Some(process) = &self.members[to].process else { return };

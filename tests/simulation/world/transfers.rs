@@ -447,6 +447,8 @@ impl World {
             Ok(received) => {
                 process.reception.complete();
                 process.registry.inbox().received(received, term, bounded(1).0);
+                self.send_log_report(to);
+                self.members[from].running_mut().replica_mut().on_control(Control::SnapshotDelivered(number_of(to)));
                 self.counts.snapshots_received += 1;
                 self.counts.snapshots_repeated += u64::from(self.transfers[number].arrived);
                 self.transfers[number].arrived = true;

@@ -34,10 +34,10 @@ fn the_extras_are_further_tags() {
         log: Some(LogReport { committed: 1, durable: 2, offered, transfer }),
         ..StatsExtras::default()
     };
-    let transfer = TransferReport { sender: NodeId(3), last: 4, worked_ms: 5, is_connected: true };
+    let transfer = TransferReport { sender: NodeId(3), last: 4, worked_ms: 5, is_connected: true, is_delivered: false };
     let cases: [(StatsExtras, &[u8]); _] = [
         (log(None, None), b"\x0f\0\x18\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"),
-        (log(Some(4), Some(transfer)), b"\x03\0\0\0\x04\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x01"),
+        (log(Some(4), Some(transfer)), b"\x03\0\0\0\x04\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x01\0"),
         (StatsExtras::default(), b""),
         (StatsExtras { admin_url: Some("https://a:1".into()), ..StatsExtras::default() }, b"\x03\0\x0b\0https://a:1"),
         (StatsExtras { free_memory: Some(9), ..StatsExtras::default() }, b"\x0d\0\x08\0\x09\0\0\0\0\0\0\0"),
