@@ -18,6 +18,7 @@ pub(super) fn scaled(file_weight: usize) -> Sizing {
 }
 
 /// The seeds of a random test.
+#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
 pub(super) fn seeds(usual: u64, thorough: u64) -> impl Iterator<Item = u64> {
     let first = apexkv_kit::seed();
     let count = apexkv_kit::setting("APEXKV_SEEDS").unwrap_or(apexkv_kit::rounds(usual, thorough));

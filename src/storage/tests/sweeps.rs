@@ -143,6 +143,7 @@ fn cost_per_entry(seed: u64, size: u64) -> [u64; 2] {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
 fn a_store_of_sixteen_times_the_size_costs_at_most_twice_as_much_per_entry() {
     for seed in seeds(1, 10) {
         let costs = [1, 4, 16].map(|size| cost_per_entry(seed, size));

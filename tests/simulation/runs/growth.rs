@@ -110,6 +110,7 @@ fn fill_disks_and_delete(world: &mut World) {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
 fn a_store_outgrows_its_manifest_and_survives_corruption_and_full_disks() {
     let first = fixed_seed().or(setting("APEXKV_FIRST")).unwrap_or(0);
     let count = if fixed_seed().is_some() { 1 } else { setting("APEXKV_SEEDS").unwrap_or(rounds(1, 20)) };
