@@ -1,4 +1,4 @@
-"""Three nodes and HAProxy, set up as docs/deploying.md and the systemd unit describe."""
+"""Three nodes and HAProxy, set up as docs/without-proxy.md and the systemd unit describe."""
 
 import contextlib
 import http.client
@@ -98,7 +98,7 @@ class Deployment(ApexKV):
         haproxy = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
         if not haproxy:
             raise Failure("haproxy is missing: apt-get install haproxy")
-        recipe = quote("docs/deploying.md", r"^```haproxy\n(.*?)^  server ")
+        recipe = quote("docs/without-proxy.md", r"^```haproxy\n(.*?)^  server ")
         recipe = recipe.replace("127.0.0.1:6379", f"{HOST}:{port}").replace("/etc/haproxy/ca.pem", str(self.ca))
         lines = [line for line in recipe.splitlines() if self.uses_tls or "only with TLS" not in line]
         lines += [f"  server node-{node} {HOST}:{node_ports[node]} port {self.admin_ports[node]}" for node in nodes]

@@ -18,7 +18,7 @@ The first seven parts are the default, and `make restart-test` runs the part res
   soak            for an hour, while one node is killed twice a minute. Demands the same as failover, and that the
                   memory, disk, threads and descriptors of the other nodes stay flat
   restarts        behind HAProxy, while all nodes restart in turn. Demands the same as failover, except for the limits
-                  of libraries that docs/deploying.md lists
+                  of libraries that docs/without-proxy.md lists
   restarts-tls    like restarts, with TLS and a login
   kills           like restarts, with SIGKILL. Only counts
   proxy-restarts  like restarts, behind `apexkv proxy`. Demands that no library suffers any harm
