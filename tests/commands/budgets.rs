@@ -88,7 +88,10 @@ fn what_a_command_only_visits_takes_no_memory() {
         redis.pipeline(&[format!("RPUSH list {numbers}"), format!("SADD set {numbers}")]);
     }
     redis.run(&format!("SADD small {}", each("#", 0..500)));
-    assert_refused(&redis.run("LRANGE list 0 -1"), "--command-memory");
+    // Outside a transaction, these reads stay on the client's thread, where the limit does not apply.
+    assert_refused(&redis.transact(&["LRANGE list 0 -1"]), "--command-memory");
+    let searches = redis.transact(&["LPOS list 8999", "SINTERCARD 2 set set"]);
+    assert_eq!(searches, Reply::List(vec![Reply::Number(8_999), Reply::Number(9_000)]));
     let repeated = " small".repeat(20);
     for (command, reply) in [
         ("LPOS list 8999", Reply::Number(8_999)),

@@ -123,7 +123,8 @@ impl Cluster {
         let mut txn = Txn::new(&mut view, &Permissions::Root, &self.nodes[self.leader]);
         let reply = commands::find(b"SCAN").expect("the command exists").call(&mut txn, &args);
         let Ok(Reply::Array(parts)) = &reply else { panic!("{line} is answered with {reply:?}") };
-        let [next, Reply::Array(names)] = &parts[..] else { panic!("{parts:?} is no page") };
+        let [next, Reply::Packed(names)] = &parts[..] else { panic!("{parts:?} is no page") };
+        let Reply::Array(names) = names.clone().unpack() else { panic!("{names:?} is no array") };
         (text(next).parse().expect("a cursor is a number"), names.iter().map(text).collect())
     }
 

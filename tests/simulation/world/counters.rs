@@ -92,11 +92,12 @@ impl World {
             (CounterCommand::Add(number), Reply::Error(fault)) if fault.kind != FaultKind::Unknown => {
                 self.counters[number as usize].without_effect += 1;
             }
-            (CounterCommand::List(floor), Reply::Array(told)) => {
+            (CounterCommand::List(floor), Reply::Packed(told)) => {
+                let told = told.unpack();
                 self.counts.lists += 1;
                 let names = |position| {
                     let keys = (0..self.plan.keys).map(key_bytes).filter(|key| model.version_at(key, position) > 0);
-                    format!("{:?}", keys.map(Reply::bytes).collect::<Vec<_>>())
+                    format!("{:?}", Reply::Array(keys.map(Reply::bytes).collect()))
                 };
                 let known = (floor..=self.oracle.commit()).any(|position| names(position) == format!("{told:?}"));
                 assert!(known, "KEYS is told {told:?}, and from {floor} on, the keys were never these");
