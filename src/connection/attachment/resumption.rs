@@ -1,5 +1,5 @@
-//! What a new attachment asks of the log, and how it answers from the result. These decisions use no threads, sockets or
-//! clocks, so the simulator runs them too.
+//! What a new attachment asks of the log, and how it answers from the result. These decisions use no threads, sockets
+//! or clocks, so the simulator runs them too.
 
 use crate::connection::attachment::frames::Greeting;
 use crate::connection::attachment::{Attachment, Exit};

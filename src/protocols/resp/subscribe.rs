@@ -95,9 +95,9 @@ pub(super) fn run(
     client.pipeline.wait_for_replies()?;
     let _step = Step::begin();
     // Each name is copied, and gets a confirmation.
-    let patience = client.node().shared.limits.longer_timeout();
-    let cover_names = || step::cover(Claim::Request, 4 * args.working_memory(), patience);
-    if let Err(shortage) = cover_names() {
+    if let Err(shortage) =
+        step::cover(Claim::Request, 4 * args.working_memory(), client.node().shared.limits.longer_timeout())
+    {
         client.reply(format, Fault::from(shortage));
         return Ok(Flow::Continue);
     }
@@ -151,14 +151,9 @@ pub(super) fn run(
         }
         // The subscribers were closed for that switch before this one was among them.
         Ok(_) if state.sentinel.is_none() && client.node().message_path() > start.path => (Reply::Silent, Flow::Close),
-        // The first grant has ended with the wait for the leader.
-        Ok(counts) => match cover_names() {
-            Ok(()) => {
-                (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
-            }
-            // Messages may be queued already, and a client that was refused would take them for replies.
-            Err(shortage) => (Fault::from(shortage).into(), Flow::Close),
-        },
+        Ok(counts) => {
+            (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
+        }
     };
     confirm(state, client, slot, &reply);
     Ok(flow)

@@ -334,7 +334,13 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
     fn run_local_here(&mut self) -> Result<(), Exit> {
         let local = &self.protocol.state().local;
         let may_quit = matches!(local, Some(LocalCommand::Login(_) | LocalCommand::Close(_)));
-        let subscription = if let Some(LocalCommand::Subscribe(args)) = local { Some(args.clone()) } else { None };
+        let subscription = if let Some(LocalCommand::Subscribe(args)) = local {
+            let _step = Step::begin();
+            cover(self.client.node(), args.working_memory())?;
+            Some(args.clone())
+        } else {
+            None
+        };
         self.client.follows_writes = false;
         self.client.pipeline.begin(Some(Instant::now()));
         let flow = self.protocol.run_local(self.client, self.frames.wire)?;
