@@ -101,13 +101,17 @@ fn dialogues_stay_the_same_when_the_attachment_breaks_at_every_frame_in_turn() {
 #[test]
 fn recordings_get_the_replies_of_redis_although_every_exchange_breaks() {
     const FRAMES: usize = 4;
-    let (cluster, tap, proxy) = start(Cluster::new(1));
     let folder = std::fs::read_dir(path_of("redis")).expect("the folder exists");
     let all = folder.map(|file| file.expect("the folder is readable").path()).collect();
     let chosen = std::env::var("APEXKV_RECORDING").ok().map(|name| vec![path_of("redis").join(name)]);
-    for path in chosen.unwrap_or(rounds(vec![path_of("redis/newer_mixed.txt")], all)) {
-        eprintln!("APEXKV_RECORDING={}", path.display());
-        for mut exchange in 0..rounds(1, FRAMES) {
+    let paths = chosen.unwrap_or(rounds(vec![path_of("redis/newer_mixed.txt")], all));
+    let mut resumptions = 0;
+    for first in 0..rounds(1, FRAMES) {
+        // Each pass needs a new node, because a library's variables outlive FUNCTION FLUSH.
+        let (cluster, tap, proxy) = start(Cluster::new(1));
+        for path in &paths {
+            eprintln!("APEXKV_RECORDING={}", path.display());
+            let mut exchange = first;
             run_all(&mut cluster.nodes[0].redis(), "FLUSHALL; FUNCTION FLUSH; SCRIPT FLUSH");
             let mut countdown = None;
             let mut has_lua_state = false;
@@ -125,12 +129,13 @@ fn recordings_get_the_replies_of_redis_although_every_exchange_breaks() {
                 }
                 verdict
             });
-            for round in Round::read_all(&path) {
+            for round in Round::read_all(path) {
                 round.replay(&proxy.address, &proxy.address);
             }
         }
+        resumptions += proxy.metric("resumptions_total");
     }
-    assert!(proxy.metric("resumptions_total") > 100);
+    assert!(resumptions > 100);
 }
 
 #[test]
