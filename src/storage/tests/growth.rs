@@ -144,7 +144,8 @@ fn a_backup_delays_the_joins_of_its_own_files_only() {
         node.set(&key.to_le_bytes(), VALUE_BYTES);
         node.settle();
     }
-    assert!(node.merged_bytes > 0 && node.engine.log.dropped.is_empty(), "{:?}", node.engine.log.dropped);
+    // The backup also reads the segment that was active, which is no file of its snapshot.
+    assert!(node.merged_bytes > 0 && node.engine.log.dropped.len() == 1, "{:?}", node.engine.log.dropped);
     drop(backup);
     node.settle();
     assert!(node.engine.log.files.len() < 30, "{:?}", node.engine.log.files);
