@@ -136,8 +136,8 @@ impl MemberLog {
         }
     }
 
-    /// The sender of an interrupted transfer may have been unable to reach the member, too.
-    pub(super) fn note_link(&mut self, now: u64) {
+    /// Called when the member has been unreachable, as it may have been for the sender of an interrupted transfer.
+    pub(super) fn restart_wait(&mut self, now: u64) {
         self.awaited_since = now;
     }
 

@@ -88,7 +88,7 @@ impl<C: Clone> Replica<C> {
         match change {
             LinkChange::Up { fresh } => {
                 self.unlinked_peers.remove(&peer);
-                self.retention.member(peer, self.log.first()).note_link(self.now);
+                self.retention.member(peer, self.log.first()).restart_wait(self.now);
                 self.age.forget(peer);
                 self.node.begin();
                 self.node.link_up(peer, fresh);

@@ -83,7 +83,11 @@ impl<C: Clone> Replica<C> {
         let compactable = retirement.map_or(0, |retirement| retirement.last());
         self.retention.members.retain(|id, _| peers().any(|peer| peer == id) || self.snapshots.is_sending_to(*id));
         for &peer in peers() {
+            let is_unreachable = self.node.is_leader() && !self.hears(peer);
             let member = self.retention.member(peer, first);
+            if is_unreachable {
+                member.restart_wait(self.now);
+            }
             member.extrapolate(first, !self.unlinked_peers.contains(&peer), self.now);
             // The match index of a node that has just restarted is not known yet.
             if let Some(matched) = self.node.matched(peer).filter(|matched| *matched > 0) {

@@ -47,7 +47,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    fn hears(&self, peer: NodeId) -> bool {
+    pub(super) fn hears(&self, peer: NodeId) -> bool {
         let is_recent = self.node.contact(peer).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
         is_recent && !self.unlinked_peers.contains(&peer)
     }

@@ -227,6 +227,7 @@ fn without_spare_room_the_log_waits_for_a_loading_follower_but_not_for_a_dead_on
         leading.node.replica.on_control(Control::SnapshotProgress(THIRD));
         if is_delivered {
             leading.node.replica.on_control(Control::SnapshotDelivered(THIRD));
+            leading.node.replica.handle(Event::SnapshotEnded(THIRD));
         }
         leading.node.replica.now += silence_ms;
         leading.pass(2_000);
@@ -246,6 +247,22 @@ fn a_leader_that_cannot_commit_waits_only_seconds_for_a_dead_sender() {
         [waits(true, 10), waits(true, 20), waits(false, 3_500), waits(false, 3_700)],
         [true, false, true, false]
     );
+}
+
+#[test]
+fn the_wait_for_an_earlier_leader_begins_when_the_follower_answers_again() {
+    let mut leading = LeaderFixture::new();
+    let last = leading.until_offered();
+    leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+    let transfer = TransferReport { sender: SECOND, last, worked_ms: 8_000, is_connected: false, is_delivered: false };
+    let report = LogReport { transfer: Some(transfer), ..LogReport::default() };
+    leading.node.replica.on_control(Control::LogReport(THIRD, report));
+    leading.pass(6_000);
+    leading.hangs = true;
+    leading.pass(2_000);
+    assert_eq!(leading.offered.len(), 1);
+    leading.pass(3_000);
+    assert_eq!(leading.offered.len(), 2);
 }
 
 #[test]
