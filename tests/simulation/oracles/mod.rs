@@ -75,6 +75,8 @@ struct EntryOrigin {
 /// Checks the safety invariants against a global view of all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
+    /// See [`FULL_CHECK_EVERY`]. Runs that idle for hours raise it for the state.
+    pub(crate) state_check_every: u64,
     nodes: Vec<Ghost>,
     /// By index, starting at 1: the terms and origins of all entries that leaders wrote there.
     entries: Vec<Vec<(u64, EntryOrigin)>>,
@@ -111,7 +113,12 @@ pub(crate) struct Oracle {
 
 impl Oracle {
     pub(crate) fn new(nodes: usize, expiries: Expiries) -> Oracle {
-        Oracle { nodes: vec![Ghost::default(); nodes], expiries, ..Oracle::default() }
+        Oracle {
+            nodes: vec![Ghost::default(); nodes],
+            expiries,
+            state_check_every: FULL_CHECK_EVERY,
+            ..Oracle::default()
+        }
     }
 
     /// Grows the cluster to `nodes` nodes.
@@ -472,7 +479,7 @@ impl Oracle {
             self.high_water = self.high_water.max(applied);
         }
         let fresh = applied != before && (before == 0 || replaced.is_some());
-        if fresh || self.nodes[node].observations.is_multiple_of(FULL_CHECK_EVERY) {
+        if fresh || self.nodes[node].observations.is_multiple_of(self.state_check_every) {
             self.model.compare(node, applied, store, corrupt);
         }
     }

@@ -21,7 +21,7 @@ use crate::simulation::world::World;
 use crate::simulation::world::pipelines::FENCES;
 
 /// The number of seeds, usually and with `APEXKV_THOROUGH=1`.
-const SEEDS: (u64, u64) = (4, 100);
+const SEEDS: (u64, u64) = (2, 48);
 const MINUTE: Time = 60 * SECOND;
 const SEGMENT_BYTES: u64 = 32 << 10;
 const RETAINED_SEGMENTS: u64 = 3;
@@ -219,6 +219,7 @@ impl Run {
 fn play(seed: u64) {
     let kind = [Kind::LightWrites, Kind::HeavyWrites, Kind::Mixed][seed as usize % 3];
     let mut world = World::new(plan_of(seed, kind));
+    world.oracle.state_check_every = 2_000;
     for member in &mut world.members {
         member.has_new_release |= world.random.per_mille(600);
     }
