@@ -148,22 +148,26 @@ fn largest_linked_set<'a>(candidates: &[&'a VoterReport]) -> Vec<&'a VoterReport
 /// The applied indexes that the leaders have recently reported. Nodes report at different moments, so under load every
 /// voter would seem to be behind the leader's newest report. All times are on one monotonic clock.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LeaderProgress(VecDeque<(Duration, u64)>);
+pub(crate) struct LeaderProgress {
+    reports: VecDeque<(Duration, u64)>,
+    /// The index that this node had applied before its start.
+    pub(crate) recovered: u64,
+}
 
 impl LeaderProgress {
     pub(crate) fn record(&mut self, now: Duration, applied: u64) {
-        self.0.push_back((now, applied));
+        self.reports.push_back((now, applied));
         // Stats that are older than `DOWN_AFTER` need no target.
-        while self.0.get(1).is_some_and(|(at, _)| *at + LAG_MAX + DOWN_AFTER <= now) {
-            self.0.pop_front();
+        while self.reports.get(1).is_some_and(|(at, _)| *at + LAG_MAX + DOWN_AFTER <= now) {
+            self.reports.pop_front();
         }
     }
 
     /// Returns the index that a voter's stats must show if they arrived at `reported_at`. Until a leader's report is
-    /// old enough, the index is 0, and the voter's own readiness decides.
+    /// old enough, a voter must not be behind the state with which this node has started.
     pub(crate) fn target_index(&self, reported_at: Duration) -> u64 {
-        let earlier = self.0.iter().rfind(|(at, _)| *at + LAG_MAX <= reported_at);
-        earlier.map_or(0, |(_, applied)| *applied)
+        let earlier = self.reports.iter().rfind(|(at, _)| *at + LAG_MAX <= reported_at);
+        earlier.map_or(self.recovered, |(_, applied)| *applied)
     }
 }
 

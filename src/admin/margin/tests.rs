@@ -78,5 +78,12 @@ fn the_target_trails_a_busy_leader_and_reaches_an_idle_leader() {
         }
     }
     assert_eq!(progress.target_index(at(99) + LAG_MAX), 99_000);
-    assert!(progress.0.len() < 10, "{progress:?}");
+    assert!(progress.reports.len() < 10, "{progress:?}");
+}
+
+#[test]
+fn a_node_that_has_just_started_expects_its_own_state_of_the_voters() {
+    let mut progress = LeaderProgress { recovered: 400, ..LeaderProgress::default() };
+    progress.record(Duration::ZERO, 500);
+    assert_eq!([Duration::ZERO, LAG_MAX].map(|at| progress.target_index(at)), [400, 500]);
 }

@@ -109,14 +109,7 @@ fn settle(world: &mut World) {
     }
     // Only a write reveals a hung disk.
     write_within(world, SETTLING_TIME);
-    // A node that restarts for a snapshot collects its stats anew.
-    for _ in 0..world.members.len() {
-        let installations = world.counts.installations;
-        world.run_until(world.now + SETTLING_TIME);
-        if world.counts.installations == installations {
-            break;
-        }
-    }
+    world.run_until(world.now + SETTLING_TIME);
 }
 
 fn freeze_current_faults(world: &mut World) {

@@ -487,6 +487,8 @@ pub(crate) fn assemble(
         time: Arc::clone(&time),
     };
     let gatekeeper = Gatekeeper::new(&inbox.gate, inbox.events.waker());
+    let mut vitals = NodeVitals::default();
+    vitals.leader_progress.recovered = opened.store.applied();
     let process = NodeProcess {
         executors: NodeExecutors::new(&shared, &opened.store),
         shared,
@@ -503,7 +505,7 @@ pub(crate) fn assemble(
         direct_rounds,
         traffic,
         wall_clocks: NodeClocks::default(),
-        vitals: NodeVitals::default(),
+        vitals,
         drain,
         watermarks: Watermarks::open(watermarks, &payload, &known_members, number_of(node), hard_state.term)?,
         reported_membership: seen,
