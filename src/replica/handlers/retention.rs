@@ -95,6 +95,10 @@ impl<C: Clone> Replica<C> {
             }
             let Some(mut refill) = member.refill else { continue };
             let is_sending = self.snapshots.is_sending_to(peer);
+            if is_sending && refill.has_begun && self.node.is_leader() && !is_unreachable {
+                // A receiver may wait long for its turn to drop its files.
+                member.note_transfer(self.now);
+            }
             let has_loaded = member.has_reached(refill.last);
             if !has_loaded && (is_sending || member.is_advancing(refill, self.now)) {
                 refill.backlog_bytes = self.log.log_bytes_from(refill.last + 1);
@@ -171,5 +175,18 @@ impl<C: Clone> Replica<C> {
             && self.log_bytes_without_history(next) <= bytes_max.min(disk.free)
             && self.space().has_disk_to_spare(disk.size, self.maintenance.disk_bytes, self.log.unhinted().bytes)
             && self.log.has_files_to_spare()
+            && !self.has_blocked_follower()
+    }
+
+    /// Whether a follower has long lacked the space for its next entry, and so cannot reach the deletes behind that
+    /// entry. Only a snapshot heals it, and Raft offers none while this log has the entry.
+    fn has_blocked_follower(&self) -> bool {
+        self.retention.members.iter().any(|(peer, member)| {
+            let is_stalled = self.node.contact(*peer).is_some_and(|contact| u64::from(contact.still) >= RESTART_MS);
+            is_stalled
+                && self.node.is_peer_full(*peer)
+                && self.hears(*peer)
+                && member.next_entry(self.log.first()).is_some()
+        })
     }
 }

@@ -30,6 +30,7 @@ pub(in crate::replica) struct LeaderFixture {
     sending: Option<Vec<OutgoingSnapshot>>,
     /// The second node has a full disk.
     disk_full: bool,
+    is_third_full: bool,
     /// Node 3 replies to heartbeats, but accepts no entry.
     pub(in crate::replica) hangs: bool,
     /// The nodes that were sent `TimeoutNow`.
@@ -49,6 +50,7 @@ impl LeaderFixture {
             offered: Vec::new(),
             sending: None,
             disk_full: false,
+            is_third_full: false,
             hangs: false,
             successors: Vec::new(),
         };
@@ -91,7 +93,8 @@ impl LeaderFixture {
                 Message::AppendRejected { prev_index: prev.index, hint: EntryId::default(), round: 0 }
             }
             Message::Heartbeat { round, .. } if envelope.to == THIRD && self.hangs => {
-                Message::HeartbeatReply { round, verified: 0, able: !self.disk_full, short: self.disk_full }
+                let short = self.disk_full || self.is_third_full;
+                Message::HeartbeatReply { round, verified: 0, able: !short, short }
             }
             _ if envelope.to != SECOND => return,
             Message::PreVote { proposed_term, .. } => Message::PreVoteReply { proposed_term, granted: true },
@@ -363,6 +366,31 @@ fn extra_log_yields_to_the_disk_the_memory_and_the_flag() {
         leading.pass(2_000);
         assert!(leading.first() > missed, "shortage {number}");
     }
+}
+
+#[test]
+fn extra_log_does_not_keep_a_full_follower_from_its_snapshot() {
+    let mut leading = with_store();
+    let missed = leading.node.replica.node().last().index;
+    leading.hangs = true;
+    leading.write(8 << 20);
+    leading.pass(61_000);
+    assert!(leading.first() <= missed);
+    leading.is_third_full = true;
+    leading.pass(2_000);
+    assert!(leading.first() > missed);
+}
+
+#[test]
+fn without_spare_room_the_log_waits_for_a_receiver_that_answers() {
+    let mut leading = LeaderFixture::new();
+    let last = leading.until_offered();
+    leading.hangs = true;
+    leading.write(8 << 20);
+    leading.node.replica.on_control(Control::SnapshotProgress(THIRD));
+    leading.node.replica.now += 120_000;
+    leading.pass(2_000);
+    assert!(leading.first() <= last + 1);
 }
 
 #[test]
