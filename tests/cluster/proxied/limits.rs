@@ -4,7 +4,7 @@ use super::tap::{BATCH, CHECKPOINT, Frame, GREETING, OUTPUT, PREAMBLE, Verdict, 
 use crate::clients::blocking::{run_all, shown};
 use crate::harness::Cluster;
 use crate::harness::proxy_process::ProxyProcess;
-use crate::harness::redis::{Reply, assert_closed, sha_of};
+use crate::harness::redis::{Reply, assert_closed, is_closed, sha_of};
 use crate::harness::tool;
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_kit::redis::open_socket;
@@ -160,7 +160,12 @@ fn what_the_log_cannot_show_is_never_guessed() {
         let mut redis = proxy.redis();
         run_all(&mut redis, command);
         tap.lose_reply(&mut redis, "PING");
-        assert_closed(redis);
+        let mut received = redis.receive_value();
+        // The proxy may still be opening its status links, and MONITOR shows that.
+        while command == "MONITOR" && format!("{received:?}").contains(r#"] "APEXKV" "(redacted)""#) {
+            received = redis.receive_value();
+        }
+        assert!(received.as_ref().is_err_and(is_closed), "{received:?}");
     }
     let mut redis = proxy.redis();
     tap.lose_reply(&mut redis, "PUBLISH c x");
