@@ -165,7 +165,9 @@ fn put_delimited(field: &Field, bytes: &[u8], out: &mut Vec<u8>) {
 
 fn decode_base64(text: &str) -> Option<Vec<u8>> {
     // The `base64` program breaks its output into lines.
-    let text = text.replace(['\r', '\n'], "");
+    if memchr::memchr2(b'\r', b'\n', text.as_bytes()).is_some() {
+        return decode_base64(&text.replace(['\r', '\n'], ""));
+    }
     let unpadded = text.trim_end_matches('=');
     STANDARD_NO_PAD.decode(unpadded).or_else(|_| URL_SAFE_NO_PAD.decode(unpadded)).ok()
 }
