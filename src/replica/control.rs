@@ -34,6 +34,8 @@ pub(crate) enum Control {
     AwaitIndex(AwaitedIndex),
     /// The stats of this member have arrived.
     LogReport(NodeId, LogReport),
+    /// The bytes that this member would have free after dropping its files; `None` if its release cannot drop them.
+    RoomReport(NodeId, Option<u64>),
     /// Another part of the snapshot for this follower was measured, checked or delivered.
     SnapshotProgress(NodeId),
     /// This follower has all records of its snapshot, and will restart to load them.

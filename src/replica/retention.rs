@@ -39,6 +39,11 @@ impl LogReport {
     }
 }
 
+/// Estimates a member's free bytes after a drop of its files. The stats omit the hints, so the index stands in for them.
+pub(crate) fn room_without_files(free_bytes: u64, file_bytes: u64, index_bytes: u64) -> u64 {
+    free_bytes.saturating_add(file_bytes).saturating_add(index_bytes)
+}
+
 /// The snapshot that a member is receiving or installing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TransferReport {
@@ -82,6 +87,8 @@ pub(super) struct MemberLog {
     transfer: Option<TransferReport>,
     /// When `transfer` last advanced, or the member became reachable again.
     awaited_since: u64,
+    /// See [`room_without_files`]; `None` unless the member is known to be able to drop its files.
+    pub(super) room: Option<u64>,
 }
 
 impl MemberLog {
@@ -120,7 +127,7 @@ impl MemberLog {
     pub(super) fn begin_refill(&mut self, last: u64, snapshot_bytes: u64, now: u64) {
         let refill =
             Refill { last, snapshot_bytes, backlog_bytes: 0, has_begun: false, is_delivered: false, offered_at: now };
-        *self = MemberLog { refill: Some(refill), progress_at: now, ..MemberLog::default() };
+        *self = MemberLog { refill: Some(refill), progress_at: now, room: self.room, ..MemberLog::default() };
     }
 
     pub(super) fn note_transfer(&mut self, now: u64) {
@@ -184,10 +191,21 @@ impl MemberLog {
     }
 }
 
+/// The log that a leader gives up for a follower with little space. `handlers/log_release.rs` has the rules.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LogRelease {
+    /// This entry must leave the log.
+    pub(super) through: u64,
+    /// The follower has room for a snapshot of so many bytes of files.
+    pub(super) file_bytes_max: u64,
+    pub(super) until: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     /// Whether `--retain-log-bytes` is set.
     pub(super) is_fixed: bool,
+    pub(super) release: Option<LogRelease>,
     pub(super) members: BTreeMap<NodeId, MemberLog>,
 }
 

@@ -64,6 +64,8 @@ pub(super) struct MergesAhead {
 pub(crate) struct Snapshots {
     pub(super) transfers: BTreeMap<NodeId, SnapshotTransfer>,
     pub(super) merges_ahead: BTreeMap<NodeId, MergesAhead>,
+    /// The end of this log when the latest snapshot was offered to this node.
+    pub(super) last_at_offer: Option<EntryId>,
     /// Waits until all other work has finished. The term is that of the snapshot's sender.
     pub(super) pending: Option<(PendingInstall, u64)>,
     /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.

@@ -27,6 +27,7 @@ impl<C: Clone> Replica<C> {
             Control::PinEntries(request) => self.entry_pins.push(request),
             Control::AwaitIndex(awaited) => self.awaited.push(awaited),
             Control::LogReport(peer, report) => self.on_log_report(peer, report),
+            Control::RoomReport(peer, room) => self.retention.member(peer, self.log.first()).room = room,
             Control::SnapshotProgress(peer) => {
                 self.retention.member(peer, self.log.first()).note_transfer(self.now);
                 self.node.note_snapshot_progress(peer);

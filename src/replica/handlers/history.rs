@@ -5,7 +5,7 @@
 //! Archivers read that log too, so they must have passed the segment as well. The node
 //! also keeps the inputs of merges in which the history has previous values.
 //!
-//! **Every revision since the compact revision is then readable, unless a budget is exceeded or the disk is low.** In
+//! **Every revision since the compact revision is then readable, unless a budget is exceeded or a disk is low.** In
 //! that case the oldest revisions go. Without a budget, hints are prompt, and the inputs of a merge stay for a while.
 
 use crate::replica::Replica;
@@ -90,7 +90,8 @@ impl<C: Clone> Replica<C> {
     /// Whether the oldest revisions must go.
     pub(crate) fn must_shorten_history(&self) -> bool {
         let must_retire_corruption = self.log.hinted() < self.maintenance.corrupt_through;
-        self.needs_prompt_hints() || self.is_history_over_budget() || must_retire_corruption
+        let must_retire_released = self.log.hinted() < self.last_released();
+        self.needs_prompt_hints() || self.is_history_over_budget() || must_retire_corruption || must_retire_released
     }
 
     /// Whether the hint of the segment that ends with the entry `last` must wait.

@@ -137,10 +137,12 @@ impl<C: Clone> Replica<C> {
         self.actions.discard.add(self.log.take_unpinned());
         self.reclaim_space();
         self.seal_if_quiet();
+        self.update_log_release();
+        self.forget_needless_merges_ahead();
         self.request_retirement();
         let are_hints_withheld = self.withholds_hints();
         self.log.set_hints_withheld(are_hints_withheld);
-        let is_eager = self.space().merges_eagerly() || self.merges_ahead_of_snapshot();
+        let is_eager = self.space().merges_eagerly() || self.merges_ahead_of_snapshot() || self.shrinks_snapshot();
         if is_eager {
             self.log.void_filter_pass();
         }
@@ -166,7 +168,8 @@ impl<C: Clone> Replica<C> {
             retain = retain.min(self.log.least_retained());
         }
         let forced = self.log.next_retirement(0, needed.first_in_memory.max(self.maintenance.corrupt_through + 1));
-        if let Some(retirement) = forced.or_else(|| self.log.next_retirement(retain, needed.first)) {
+        let released = || self.log.next_retirement(0, needed.first.min(self.last_released() + 1));
+        if let Some(retirement) = forced.or_else(|| self.log.next_retirement(retain, needed.first)).or_else(released) {
             self.maintenance.retiring = true;
             self.actions.jobs.push(Job::Retire(retirement));
         }
@@ -187,7 +190,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Seals the last segment if it can, and delays merges: before its hint is written, they would copy the garbage.
-    fn seal_early(&mut self) {
+    pub(super) fn seal_early(&mut self) {
         let is_sealed = self.log.end_early();
         if is_sealed {
             self.maintenance.merge.retry_at = self.now + self.limits.merge_look_ms;

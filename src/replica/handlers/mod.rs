@@ -20,6 +20,7 @@
 //! | `orphans.rs` | garbage collection of the elements of deleted collections |
 //! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
 //! | `retention.rs` | how much log is kept for members and archivers |
+//! | `log_release.rs` | which log a leader gives up for a follower with little space |
 //! | `snapshot_merges.rs` | merges before and during the transfer of a snapshot |
 //! | `history.rs` | how long hints and merged files wait for the history |
 //! | `comparison.rs` | the nodes' state hashes |
@@ -38,6 +39,7 @@ mod handover;
 mod headroom;
 mod history;
 mod lateness;
+mod log_release;
 mod maintenance;
 mod orphans;
 mod peers;

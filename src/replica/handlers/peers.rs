@@ -13,6 +13,10 @@ impl<C: Clone> Replica<C> {
         let term = envelope.term;
         let (first_sent, commit) = match &envelope.message {
             Message::Append { prev, commit, .. } => (prev.index + 1, Some(*commit)),
+            Message::Snapshot { .. } => {
+                self.snapshots.last_at_offer = Some(self.node.last());
+                (0, None)
+            }
             _ => (0, None),
         };
         let has_space = records.is_empty()

@@ -60,8 +60,10 @@ impl<C: Clone> Replica<C> {
         let mut first_in_memory = self.first_affordable(1);
         for (peer, member) in &self.retention.members {
             let for_refill = self.needed_for_refill(*peer, member);
-            let needs = [for_refill, self.needed_by_follower(*peer), self.needed_by_lagging(member)];
-            first = needs.into_iter().flatten().fold(first, u64::min);
+            let released = if self.is_follower_stalled(*peer) { self.last_released() } else { 0 };
+            let for_appends = [self.needed_by_follower(*peer), self.needed_by_lagging(*peer, member)];
+            let for_appends = for_appends.into_iter().flatten().map(|next| next.max(released + 1));
+            first = for_appends.chain(for_refill).fold(first, u64::min);
             first_in_memory = first_in_memory.min(for_refill.unwrap_or(u64::MAX));
         }
         if self.space().rations_index() {
@@ -119,8 +121,12 @@ impl<C: Clone> Replica<C> {
         (can_catch_up && is_short && (!is_crowded || is_recent)).then_some(next)
     }
 
-    fn needed_by_lagging(&self, member: &MemberLog) -> Option<u64> {
+    fn needed_by_lagging(&self, peer: NodeId, member: &MemberLog) -> Option<u64> {
         if member.keeps_up() && !self.node.is_leader() {
+            return None;
+        }
+        // A full follower of 0.4.0 causes no release, so it gets only the log that a leader of 0.4.0 would keep.
+        if member.room.is_none() && self.node.is_peer_full(peer) && self.is_follower_stalled(peer) {
             return None;
         }
         let next = member.next_entry(self.log.first())?;
@@ -140,6 +146,9 @@ impl<C: Clone> Replica<C> {
         let is_in_charge = is_alive && (is_sending || self.node.is_leader());
         if is_in_charge && self.log_bytes_without_history(next) <= least_bytes {
             return Some(next);
+        }
+        if !is_alive && !is_sending && next <= self.last_released() {
+            return None;
         }
         let bytes_max = least_bytes.max(self.applier.store().live_bytes()).max(BACKLOG_FACTOR * refill.backlog_bytes);
         let factor = if self.space().has_memory_to_spare() { REFILL_ENTRIES_FACTOR } else { 1 };
@@ -175,18 +184,10 @@ impl<C: Clone> Replica<C> {
             && self.log_bytes_without_history(next) <= bytes_max.min(disk.free)
             && self.space().has_disk_to_spare(disk.size, self.maintenance.disk_bytes, self.log.unhinted().bytes)
             && self.log.has_files_to_spare()
-            && !self.has_blocked_follower()
     }
 
-    /// Whether a follower has long lacked the space for its next entry, and so cannot reach the deletes behind that
-    /// entry. Only a snapshot heals it, and Raft offers none while this log has the entry.
-    fn has_blocked_follower(&self) -> bool {
-        self.retention.members.iter().any(|(peer, member)| {
-            let is_stalled = self.node.contact(*peer).is_some_and(|contact| u64::from(contact.still) >= RESTART_MS);
-            is_stalled
-                && self.node.is_peer_full(*peer)
-                && self.hears(*peer)
-                && member.next_entry(self.log.first()).is_some()
-        })
+    /// Whether this node leads, and `peer` has accepted no entry for longer than a restart takes.
+    fn is_follower_stalled(&self, peer: NodeId) -> bool {
+        self.node.contact(peer).is_some_and(|contact| u64::from(contact.still) >= RESTART_MS)
     }
 }

@@ -32,6 +32,12 @@ impl<C: Clone> Replica<C> {
         true
     }
 
+    /// Forgets the postponed snapshots of the followers that this log continues again.
+    pub(super) fn forget_needless_merges_ahead(&mut self) {
+        let lacks_log = |peer| self.node.matched(peer).is_some_and(|matched| matched + 1 < self.log.first());
+        self.snapshots.merges_ahead.retain(|peer, _| lacks_log(*peer));
+    }
+
     /// Whether any gain is worth a merge, because a snapshot waits.
     pub(super) fn merges_ahead_of_snapshot(&self) -> bool {
         self.snapshots.merges_ahead.values().any(|merges| self.are_worthwhile(merges))

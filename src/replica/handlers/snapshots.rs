@@ -74,6 +74,11 @@ impl<C: Clone> Replica<C> {
     /// files may hold the only copy of acknowledged writes.
     fn needs_snapshot(&self, pending: &PendingInstall, term: u64) -> bool {
         let last = pending.last();
+        // Appends that were under way at the offer may have reached the leader's log. If not, another offer follows.
+        let has_advanced = self.snapshots.last_at_offer.is_some_and(|before| before != self.node.last());
+        if has_advanced && matches!(pending, PendingInstall::DropFiles(_)) {
+            return false;
+        }
         let is_term_valid = match pending {
             // The state is committed, so it outlasts its term. `install` waits until the own term is durable.
             PendingInstall::Snapshot(_) => self.node.term() >= term,

@@ -11,6 +11,7 @@ use crate::replica::fixture::Fixture;
 use crate::replica::headroom::DiskSpace;
 use crate::replica::maintenance::HistoryBudget;
 use crate::replica::retention::{LogReport, TransferReport};
+use crate::replica::snapshots::MergesAhead;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
@@ -171,6 +172,10 @@ impl LeaderFixture {
     fn third_has(&mut self, matched: u64) {
         self.receive(THIRD, Message::SnapshotReply { matched });
         self.receive(THIRD, Message::Appended { matched, round: 0 });
+    }
+
+    fn third_has_room(&mut self, room: Option<u64>) {
+        self.node.replica.on_control(Control::RoomReport(THIRD, room));
     }
 
     fn first(&self) -> u64 {
@@ -368,17 +373,112 @@ fn extra_log_yields_to_the_disk_the_memory_and_the_flag() {
     }
 }
 
-#[test]
-fn extra_log_does_not_keep_a_full_follower_from_its_snapshot() {
+/// Returns a leader whose third node has been full for a minute, and the first entry that this node lacks. The log has
+/// 7 MiB of garbage, and not even the live data fits the node.
+fn with_full_follower() -> (LeaderFixture, u64) {
     let mut leading = with_store();
     let missed = leading.node.replica.node().last().index;
     leading.hangs = true;
-    leading.write(8 << 20);
-    leading.pass(61_000);
-    assert!(leading.first() <= missed);
     leading.is_third_full = true;
+    leading.write(8 << 20);
+    leading.third_has_room(Some(leading.node.replica.data_bytes()));
+    leading.pass(61_000);
+    assert!(leading.first() <= missed, "a release cannot help");
+    assert!(leading.offered.is_empty());
+    (leading, missed)
+}
+
+#[test]
+fn a_full_follower_costs_only_the_log_up_to_its_next_entry() {
+    let (mut leading, missed) = with_full_follower();
+    leading.node.replica.limits.retain_log_bytes = 1 << 30;
+    leading.is_third_full = false;
+    leading.pass(1_000);
+    leading.third_has_room(Some(1 << 30));
+    leading.pass(2_000);
+    assert!(leading.first() <= missed, "the follower has space for appends again");
+    leading.is_third_full = true;
+    leading.pass(5_000);
+    assert!((missed + 1..missed + 100).contains(&leading.first()), "{} after {missed}", leading.first());
+    assert_eq!(leading.offered.len(), 1);
+}
+
+#[test]
+fn a_full_follower_gets_a_snapshot_without_the_garbage_that_would_not_fit() {
+    let (mut leading, _) = with_full_follower();
+    leading.node.replica.limits.retain_log_bytes = 1 << 30;
+    leading.third_has_room(Some(leading.node.replica.data_bytes() + (7 << 20)));
+    let mut bytes = u64::MAX;
+    for _ in 0..100 {
+        leading.pass(100);
+        // The follower refuses each snapshot.
+        if let Some(outgoing) = leading.sending.as_mut().and_then(Vec::pop) {
+            bytes = outgoing.snapshot.bytes();
+            leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+        }
+    }
+    assert!(bytes < leading.node.replica.data_bytes() + (4 << 20), "{bytes} bytes");
+}
+
+#[test]
+fn a_full_follower_of_an_old_release_gets_neither_early_offers_nor_extra_log() {
+    let (mut leading, missed) = with_full_follower();
+    leading.node.replica.limits.retain_log_bytes = 4 * RETAINED;
+    leading.third_has_room(None);
+    leading.pass(3_000);
+    assert!(leading.offered.is_empty());
+    leading.node.replica.limits.retain_log_bytes = RETAINED;
     leading.pass(2_000);
     assert!(leading.first() > missed);
+}
+
+#[test]
+fn a_full_follower_that_lacks_one_entry_gets_a_snapshot_despite_withheld_hints() {
+    let mut leading = LeaderFixture::new();
+    leading.node.replica.limits.retain_log_bytes = 1 << 30;
+    leading.node.replica.maintenance.archive_budget = HistoryBudget::Bytes(1 << 30);
+    leading.node.replica.surroundings.archived = Some(0);
+    leading.sending = Some(Vec::new());
+    leading.hangs = true;
+    leading.write(3 << 20);
+    let matched = leading.node.replica.node().last().index;
+    leading.third_has(matched);
+    leading.is_third_full = true;
+    leading.third_has_room(Some(1 << 30));
+    leading.write(20_000);
+    leading.pass(55_000);
+    assert_eq!(leading.node.replica.log.hinted(), 0, "the follower may still free space");
+    leading.pass(15_000);
+    assert!(matches!(leading.offered[..], [last] if last > matched), "{:?}", leading.offered);
+}
+
+#[test]
+fn a_node_that_takes_appends_after_an_offer_keeps_its_files() {
+    let mut node = follower();
+    let last = EntryId { term: 9, index: 50 };
+    node.receive(SECOND, Message::Snapshot { last });
+    let prev = node.node.replica.node().last();
+    let mut records = Vec::new();
+    encode_operation(&mut records, &Operation::Set { key: b"k", value: b"v" });
+    seal(&mut records, EntryId { term: 9, index: prev.index + 1 });
+    let entries = Entries { runs: vec![TermRun { term: 9, count: 1 }], configs: Vec::new() };
+    let message = Message::Append { prev, entries, commit: 0, round: 0 };
+    let envelope = Envelope { from: SECOND, to: NodeId(1), term: 9, message };
+    node.node.replica.handle(Event::Peer(Incoming { envelope, records }));
+    for drops in [false, true] {
+        node.node.replica.on_control(Control::DropFiles { last, term: 9, unwanted: bounded(1).0 });
+        assert_eq!(node.node.replica.snapshots.is_installing(), drops);
+        node.receive(SECOND, Message::Snapshot { last });
+    }
+}
+
+#[test]
+fn a_postponed_snapshot_is_forgotten_once_its_follower_takes_appends() {
+    let mut leading = LeaderFixture::new();
+    leading.node.replica.snapshots.merges_ahead.insert(THIRD, MergesAhead { left: 9, until: u64::MAX });
+    leading.third_has(leading.node.replica.node().last().index);
+    leading.pass(2_000);
+    assert!(leading.node.replica.snapshots.merges_ahead.is_empty());
 }
 
 #[test]

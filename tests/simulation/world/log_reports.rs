@@ -3,7 +3,7 @@
 
 use apexkv::replica::control::Control;
 use apexkv::replica::headroom::DiskSpace;
-use apexkv::replica::retention::LogReport;
+use apexkv::replica::retention::{LogReport, room_without_files};
 
 use crate::simulation::world::World;
 use crate::simulation::world::node::number_of;
@@ -55,6 +55,9 @@ impl World {
         } else {
             LogReport::of_old_release(position.applied)
         };
+        let (free, _) = self.members[node].disk.free_bytes_and_size();
+        let room = room_without_files(free, position.disk_bytes, process.store.index_bytes());
+        let room = process.has_new_release.then_some(room);
         for peer in 0..self.members.len() {
             if !self.is_blocked(node, peer)
                 && let Some(process) = &mut self.members[peer].process
@@ -62,6 +65,7 @@ impl World {
                 && process.registry.alive(number_of(node))
             {
                 process.replica_mut().on_control(Control::LogReport(number_of(node), report));
+                process.replica_mut().on_control(Control::RoomReport(number_of(node), room));
             }
         }
     }
