@@ -15,6 +15,7 @@ use super::archive::Replay;
 use super::backup_reader::{
     BackupContents, ProgressFn, RecordLocation, RecordReader, hash_key, renamed, verify, with_key,
 };
+use super::output::warn;
 use super::streams::BackupInput;
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
@@ -205,9 +206,13 @@ impl VerifiedBackup {
         let bootstrap = self.bootstrap_record(members);
         let mut restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?.with_level(self.level());
         let records = self.contents.locations.iter().map(|location| u64::from(location.bytes));
-        if let Err(error) = restorer.plan_files(records, self.size_flags) {
-            restorer.abandon();
-            return Err(error);
+        match restorer.plan_files(records, self.size_flags) {
+            Ok(None) => {}
+            Ok(Some(warning)) => warn(&warning),
+            Err(error) => {
+                restorer.abandon();
+                return Err(error);
+            }
         }
         let mut ageing = Ageing::to(self.clock, self.aged_to_ms, self.contents.clock.offsets);
         // Earlier releases restore the lower levels too, and all members must get the same keys.

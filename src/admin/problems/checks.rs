@@ -21,7 +21,7 @@ use crate::service::bans::Bans;
 use crate::service::cluster::clock::PublishedTime;
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::storage::files::cluster_id;
-use crate::storage::files::manifest::{FEWER_FILES, FILES_MAX};
+use crate::storage::files::manifest::{FEWER_FILES, FILES_MAX, are_too_many};
 use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::index::store::Store;
 use Urgency::{Critical, Notice, Warning};
@@ -133,10 +133,9 @@ pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
     disk_space(node).or_else(|| rate_files(node.member?.peers.listed_files()))
 }
 
-/// Above half of the manifest, a refill after corruption no longer fits beside the quarantined files.
 pub(super) fn rate_files(count: usize) -> Diagnosis {
     let remedy = format!("Unless merges lower the number, {FEWER_FILES}.");
-    (count > FILES_MAX / 2)
+    are_too_many(count, 1)
         .then(|| (Warning, format!("It has {count} files, and refuses writes at {FILES_MAX}. {remedy}")))
 }
 

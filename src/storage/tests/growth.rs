@@ -5,7 +5,7 @@ use super::*;
 use crate::storage::compaction::snapshot::{SnapshotError, SnapshotPosition};
 use crate::storage::compaction::snapshot_size::ManifestFit;
 use crate::storage::files::data_file::record_bytes;
-use crate::storage::files::manifest::FILES_MAX;
+use crate::storage::files::manifest::{FILES_MAX, room_beside};
 use crate::storage::files::sizing::Sizing;
 use crate::storage::recovery::restore::{Restorer, SizeFlags};
 
@@ -130,6 +130,20 @@ fn a_snapshot_or_a_restore_that_cannot_fit_is_refused_with_a_remedy() {
     plan(Some(1 << 30), Some(128 << 20)).expect("the flag sets their size");
     let error = plan(None, Some(128 << 20)).expect_err("the reserve bounds them");
     assert!(error.to_string().contains("--reserve-bytes"), "{error}");
+}
+
+#[test]
+fn a_restore_warns_of_many_files_and_accepts_all_that_a_manifest_lists() {
+    const FILE_BYTES: u64 = 64 << 20;
+    let mut restorer = restorer(&SimulatedDisk::new(3), EntryId { term: 1, index: 1 }).with_sizing(scaled(1));
+    let flags = SizeFlags { segment_bytes: Some(FILE_BYTES), reserve_bytes: Some(2 * FILE_BYTES) };
+    let mut plan = |files| restorer.plan_files(std::iter::repeat_n(FILE_BYTES, files), flags);
+    assert_eq!(plan(FILES_MAX / 2).expect("it fits"), None);
+    for files in [FILES_MAX / 2 + 1, FILES_MAX, room_beside(0, 1)] {
+        let warning = plan(files).expect("release 0.4.0 restores it").expect("a warning");
+        assert!(warning.contains(&format!("{files} files")) && warning.contains("--reserve-bytes"), "{warning}");
+    }
+    plan(room_beside(0, 1) + 1).expect_err("no manifest lists so many");
 }
 
 #[test]
