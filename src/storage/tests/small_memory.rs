@@ -1,6 +1,7 @@
 //! Tests of the bounds that a node's memory puts on its files.
 
 use super::*;
+use crate::storage::disk::simulated::{self, CrashPolicy, Fault};
 use crate::storage::files::data_file::{DataFiles, ValueFile};
 use crate::storage::files::hint::{self, hint_name};
 use crate::storage::files::hint_merge::HintMerge;
@@ -159,4 +160,53 @@ fn rebuilt_hints_that_exceed_their_memory_are_stored() {
     let mut versions = Vec::new();
     merge.run(|_, found| versions.push(found.version)).expect("intact");
     assert_eq!(versions, Vec::from_iter(newest.into_values()));
+}
+
+#[test]
+fn a_power_cut_while_a_start_stores_rebuilt_hints_loses_nothing() {
+    const JUNK: &[u8] = b"junk";
+    let device = SimulatedDisk::new(1);
+    let mut engine = open(&device, SMALL_NODE);
+    // Half of the values are garbage, so merges move the others to data files.
+    set_all(&mut engine, (0..2_400).flat_map(|number| [number; 2]), b"value");
+    compact(&mut engine);
+    let contents = engine.contents();
+    let mut headers: Vec<_> = engine.log.files.values().map(|file| *file.segment.header()).collect();
+    headers.retain(|header| header.data);
+    drop(engine);
+    device.crash(&CrashPolicy::KeepAll);
+    for header in &headers {
+        device.delete(&hint_name(header.id)).expect("deleted");
+    }
+    for header in headers.iter().step_by(2) {
+        device.put(&hint_name(header.id), JUNK);
+    }
+    let image = device.snapshot();
+
+    for policy in [CrashPolicy::LoseAll, CrashPolicy::KeepAll, CrashPolicy::Random] {
+        let mut nth = 0;
+        let mut is_cut_short = true;
+        while is_cut_short {
+            nth += 1;
+            device.restore(image.clone());
+            let effect = simulated::Effect::PowerOff;
+            device.inject(Fault { kind: None, name: ".hint.tmp".to_owned(), nth, lasting: false, effect });
+            let mut directory = open_directory(device.boot()).expect("opened");
+            directory.sizing = SMALL_NODE;
+            drop(directory.open_log(&Options { segment_bytes: USUAL_SEGMENT, reserve_bytes: 0 }));
+            is_cut_short = device.is_off();
+            device.clear_faults();
+            device.crash(&policy);
+
+            for header in &headers {
+                let is_replaced = device.durable(&hint_name(header.id)).is_ok_and(|bytes| bytes != JUNK);
+                let is_intact = hint::read(&*device.boot(), header).expect("read").is_ok();
+                assert_eq!(is_replaced, is_intact, "hint {} after cut {nth}, {policy:?}", header.id);
+            }
+            assert!(open(&device, SMALL_NODE).contents() == contents, "cut {nth}, {policy:?}");
+            let names = device.list().expect("listed");
+            assert!(!names.iter().any(|name| name.ends_with(".tmp")), "{names:?}");
+        }
+        assert!(nth > 6, "the start has stored fewer than two hints, in {nth} steps");
+    }
 }
