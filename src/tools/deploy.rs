@@ -6,7 +6,8 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use std::path::Path;
 
 /// Name, purpose and text of each file.
-const FILES: [(&str, &str, &str); 11] = [
+const FILES: [(&str, &str, &str); 14] = [
+    ("alerts", "Prometheus alert rules for the nodes", include_str!("../deploy/alerts.yaml")),
     (
         "compose",
         "Compose file for three nodes on one machine, with certificates",
@@ -18,6 +19,7 @@ const FILES: [(&str, &str, &str); 11] = [
         "Dockerfile that builds an image with server and client from the source",
         include_str!("../deploy/Dockerfile"),
     ),
+    ("grafana", "Grafana dashboard for the nodes", include_str!("../deploy/grafana.json")),
     (
         "kubernetes",
         "Manifest for three nodes in Kubernetes, with certificates",
@@ -33,6 +35,7 @@ const FILES: [(&str, &str, &str); 11] = [
         "Manifest for daily backups of these nodes",
         include_str!("../deploy/kubernetes-backup.yaml"),
     ),
+    ("proxy-alerts", "Prometheus alert rules for the proxies", include_str!("../deploy/proxy-alerts.yaml")),
     ("systemd", "Unit for /etc/systemd/system/apexkv.service", include_str!("../deploy/apexkv.service")),
     (
         "systemd-archive",

@@ -218,3 +218,16 @@ fn every_node_shows_the_whole_cluster() {
     let seconds: f64 = round_trip.expect("a round trip was measured").parse().expect("a number");
     assert!(seconds > 0.0 && seconds < 1.0, "{seconds}");
 }
+
+#[test]
+fn the_program_and_the_package_have_the_alert_rules_and_the_dashboard() {
+    let of_proxy = ("proxy-alerts.yaml", include_str!("../../../src/deploy/proxy-alerts.yaml"));
+    for (name, (file, text)) in [("alerts", DEPLOYED[0]), ("grafana", DEPLOYED[1]), ("proxy-alerts", of_proxy)] {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_apexkv"));
+        let output = command.env_clear().args(["deploy", name]).output().expect("it starts");
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        assert_eq!(String::from_utf8_lossy(&output.stdout).trim_end(), text.trim_end());
+        let asset = format!(r#"["src/deploy/{file}", "usr/share/apexkv/""#);
+        assert!(include_str!("../../../Cargo.toml").contains(&asset), "the package lacks {file}");
+    }
+}
