@@ -1,6 +1,7 @@
 //! Builds the `/metrics` response from the node's counters, its log position and the operating system's process
 //! statistics. A lock is held only while a pointer is copied.
 
+use crate::admin::backups::last_backup_ms;
 use crate::admin::node_stats::{MemberStats, StatsBoard};
 use crate::admin::prometheus::{MetricsText, label};
 use crate::admin::status::{ClusterHandles, StatusView};
@@ -13,8 +14,6 @@ use crate::runtime::log_output;
 use crate::service::cluster::archivers;
 use crate::service::cluster::clock::machine_time;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::reserved::LAST_BACKUP;
-use crate::storage::index::store::Store;
 use crate::watch::node::Watches;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -210,15 +209,6 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
             f64::from(up),
         );
     }
-}
-
-/// Returns the Unix time at which the last stored backup began, 0 if none is recorded, or `None` if the record is
-/// corrupt.
-fn last_backup_ms(store: &Store) -> Option<u64> {
-    let Some(located) = store.lookup(LAST_BACKUP) else { return Some(0) };
-    let mut value = Vec::new();
-    store.read(LAST_BACKUP, &located, &mut value).ok()?;
-    value.first_chunk().copied().map(u64::from_le_bytes)
 }
 
 fn add_watches(text: &mut MetricsText, watches: &Watches) {

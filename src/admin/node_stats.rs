@@ -135,6 +135,7 @@ impl StatsBoard {
             "problems": problems.json(),
             "nodes": seen.iter().map(|seen| node(seen, leader)).collect::<Value>(),
             "latency": { "read": times(read), "write": times(write) },
+            "backup": self.status.backup_json(&position),
             "history": self.latest.lock().history,
             "proxies": member.map_or_else(Vec::new, |member| member.shared.proxies.busiest()),
         })

@@ -149,6 +149,9 @@ fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliE
     for line in informed.map(describe_quorum).unwrap_or_default() {
         output.line(&line)?;
     }
+    if let Some(backup) = describe_backup(statuses()) {
+        output.line(&backup)?;
+    }
     if let Some(read_leases) = informed.and_then(describe_read_leases) {
         output.line(&read_leases)?;
     }
@@ -192,6 +195,15 @@ pub(super) fn describe_quorum(node: &Value) -> Vec<String> {
         |voter: &Value| Some(format!("{} does not count: it {}", text(&voter["id"])?, text(&voter["reason"])?));
     let uncounted = node["quorum"]["uncounted"].as_array().into_iter().flatten();
     text(&node["quorum"]["text"]).into_iter().chain(uncounted.filter_map(describe)).collect()
+}
+
+/// Returns the age of the last backup, from the node with the newest state. Releases up to 0.4.0 do not report it.
+fn describe_backup<'a>(nodes: impl Iterator<Item = &'a Value>) -> Option<String> {
+    let reporting = nodes.filter(|node| node["backup"].is_object());
+    let newest = reporting.max_by_key(|node| {
+        (node["backup"]["is_current"] == true, node["applied_index"].as_u64(), node["role"] == "leader")
+    })?;
+    Some(escape(newest["backup"]["text"].as_str()?.as_bytes()))
 }
 
 /// Describes the read leases in a node's STATUS. Returns `None` if they are off.

@@ -11,7 +11,6 @@ use crate::keyspace::txn::{CommandResult, Txn};
 use crate::protocols::native::commands::VALUE;
 use crate::replica::PERMISSIONS_CHANGED;
 use crate::replica::permissions::Permissions;
-use crate::service::cluster::clock::unix_ms;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
@@ -103,6 +102,7 @@ fn record<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let system = &mut if txn.permissions.may_back_up() { txn.as_system() } else { txn.as_admin()? };
     system.require_feature(Feature::LastBackup)?;
     let age_ms = LE::read_u64(&args[VALUE][1..]);
-    system.put(LAST_BACKUP, unix_ms().saturating_sub(age_ms).to_le_bytes().to_vec(), 0)?;
+    let began_ms = system.shared.time.backup_unix_ms().saturating_sub(age_ms);
+    system.put(LAST_BACKUP, began_ms.to_le_bytes().to_vec(), 0)?;
     Ok(Reply::bytes(""))
 }

@@ -172,6 +172,24 @@ fn every_node_reports_the_last_recorded_backup_also_after_a_restart() {
 }
 
 #[test]
+fn status_and_the_page_show_the_last_backup_after_a_failover_and_a_restart() {
+    use crate::comparison::client::{client, output_of};
+    let wait_shown = |cluster: &Cluster, node: usize, text: &str| {
+        wait_for(text, TIMEOUT, || output_of(&mut client(cluster, &["status"])).out.contains(text).then_some(()));
+        cluster.nodes[node].wait_status(text, |status| status.0["backup"]["text"] == text);
+        wait_for(text, TIMEOUT, || cluster.nodes[node].http_get("/cluster").1.contains(text).then_some(()));
+    };
+    let mut cluster = Cluster::started(3);
+    wait_shown(&cluster, 0, "no backup is recorded");
+    cluster.client(TIMEOUT).record_backup(Duration::from_secs(200 * 60)).expect("the cluster works");
+    let (leader, _) = cluster.wait_leader();
+    cluster.nodes[leader].kill();
+    wait_shown(&cluster, (leader + 1) % 3, "the last backup is 3 h old");
+    cluster.nodes[leader].start();
+    wait_shown(&cluster, leader, "the last backup is 3 h old");
+}
+
+#[test]
 fn a_node_that_has_not_caught_up_does_not_refuse_to_record_a_backup_for_its_feature_level() {
     let mut cluster = Cluster::started(2);
     cluster.client(TIMEOUT).record_backup(Duration::ZERO).expect("the cluster works");

@@ -38,3 +38,15 @@ fn a_restore_is_advised_only_if_no_node_has_a_leader() {
     nodes.push(("c:1".to_owned(), Ok(json!({ "role": "leader", "leader": "c:1" }))));
     assert_eq!(lost_majority(&nodes), None);
 }
+
+#[test]
+fn the_newest_state_tells_the_last_backup_also_under_an_older_leader() {
+    let follower = |applied: u64, is_current: bool, text: &str| {
+        let backup = json!({ "is_current": is_current, "text": text });
+        json!({ "applied_index": applied, "backup": backup })
+    };
+    let old_leader = json!({ "role": "leader", "applied_index": 10 });
+    let nodes = [old_leader, follower(9, true, "newest"), follower(8, true, "lagging"), follower(9, false, "cut off")];
+    assert_eq!(describe_backup(nodes.iter()).as_deref(), Some("newest"));
+    assert_eq!(describe_backup(nodes[..1].iter()), None);
+}
