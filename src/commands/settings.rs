@@ -1,5 +1,6 @@
 //! Cluster settings. They are stored under reserved keys, so all nodes have them, and they survive restarts and
 //! restores. **A new setting is one [`ClusterSetting`] and one row of [`ALL`].** Admins change them with CONFIG SET.
+//! `src/config/foreign.rs` lists the names too, to explain why the config file cannot have them.
 
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::WRITE;
@@ -142,7 +143,11 @@ fn one_of(words: [&str; 2], value: &[u8]) -> Option<String> {
 }
 
 fn yes_or_no(value: &[u8]) -> Result<String, &'static str> {
-    one_of(["yes", "no"], value).ok_or("argument must be 'yes' or 'no'")
+    match value.to_ascii_lowercase().as_slice() {
+        b"yes" | b"on" | b"true" => Ok("yes".to_owned()),
+        b"no" | b"off" | b"false" => Ok("no".to_owned()),
+        _ => Err("argument must be 'yes' or 'no'"),
+    }
 }
 
 fn event_names(value: &[u8]) -> Result<String, &'static str> {

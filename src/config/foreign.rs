@@ -1,4 +1,4 @@
-//! Recognises the configuration file of a Redis or an etcd, which a newcomer may pass to `--config`.
+//! Recognises mistaken input to `--config`: the configuration file of a Redis or an etcd, and cluster settings.
 
 /// A product, its page of the manual, and common settings that ApexKV does not have.
 const PRODUCTS: [(&str, &str, &str); 2] = [
@@ -15,6 +15,33 @@ const PRODUCTS: [(&str, &str, &str); 2] = [
          initial-cluster listen-client-urls listen-peer-urls quota-backend-bytes snapshot-count",
     ),
 ];
+
+/// The settings that `apexkv-client config` lists.
+const CLUSTER_SETTINGS: [&str; 8] = [
+    "maxmemory-policy",
+    "evict-prefixes",
+    "flush-requires-admin",
+    "keyspace-event-names",
+    "notify-keyspace-events",
+    "pop-redelivery",
+    "pubsub-replication",
+    "read-only",
+];
+
+/// If `line` starts with the name of a cluster setting, returns the way to change that setting.
+pub(super) fn explain_cluster_setting(line: &str) -> Option<String> {
+    let word = line.trim_start().split([' ', '\t', '=', ':']).next()?;
+    let name = word.trim_start_matches('-').replace('_', "-").to_lowercase();
+    let command = match name.as_str() {
+        "read-leases" => "read-leases on".to_owned(),
+        known if CLUSTER_SETTINGS.contains(&known) => format!("config {known} VALUE"),
+        _ => return None,
+    };
+    Some(format!(
+        "`{name}` is a setting of the whole cluster; remove this line, and run `apexkv-client {command}` once the \
+         cluster is up"
+    ))
+}
 
 /// Says whose file `text` is, and what to do instead.
 pub(super) fn explain(text: &str) -> Option<String> {

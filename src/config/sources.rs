@@ -342,10 +342,18 @@ impl Settings {
 impl ConfigFile {
     fn parse(path: &Path, text: &str) -> Result<ConfigFile> {
         let mut file = ConfigFile { path: path.to_owned(), settings: BTreeMap::new() };
+        let mut command = server_command();
+        // A flag can be displayed in an error only after the command is built.
+        command.build();
+        let quoted = quote_switches(&command, text);
+        let text = quoted.as_str();
         let line = |offset: usize| text[..offset].matches('\n').count() + 1;
         let table = DeTable::parse(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
             let location = file.location(line);
+            if let Some(reason) = text.lines().nth(line - 1).and_then(foreign::explain_cluster_setting) {
+                return Error::Config(format!("{location}: {reason}"));
+            }
             // Web pages and word processors substitute these for plain spaces and quotes.
             let is_typographic = |letter: &char| "\u{a0}\u{202f}\u{200b}\u{feff}‘’“”„".contains(*letter);
             if let Some(letter) = text.lines().nth(line - 1).and_then(|line| line.chars().find(is_typographic)) {
@@ -362,9 +370,6 @@ impl ConfigFile {
                 reason => format!("{location}: {reason}; {EXAMPLE}"),
             })
         })?;
-        let mut command = server_command();
-        // A flag can be displayed in an error only after the command is built.
-        command.build();
         for (name, value) in table.get_ref() {
             let line = line(name.span().start);
             let values = check(&command, name.get_ref(), value.get_ref());
@@ -379,13 +384,28 @@ impl ConfigFile {
     }
 }
 
+/// Adds the quotes that TOML requires in a line such as `browse = yes`. Valid TOML stays as it is.
+fn quote_switches(command: &Command, text: &str) -> String {
+    const WORDS: [&str; 6] = ["yes", "on", "true", "no", "off", "false"];
+    if DeTable::parse(text).is_ok() {
+        return text.to_owned();
+    }
+    let quote = |line: &str| {
+        let (key, value) = line.split('#').next()?.split_once('=')?;
+        let word = WORDS.into_iter().find(|word| word.eq_ignore_ascii_case(value.trim()))?;
+        let is_switch = settings(command).any(|arg| name(arg) == key.trim() && !arg.get_action().takes_values());
+        is_switch.then(|| format!("{key}= \"{word}\"\n"))
+    };
+    text.split_inclusive('\n').map(|line| quote(line).unwrap_or_else(|| line.to_owned())).collect()
+}
+
 /// Converts a TOML value to the arguments of the flag `name`, and validates them.
 fn check(command: &Command, name: &str, value: &DeValue<'_>) -> std::result::Result<Vec<String>, String> {
     if value.is_table() {
         return Err(format!("the config file has no sections: remove [{name}]"));
     }
     let Some(arg) = settings(command).find(|arg| arg.get_long() == Some(name)) else {
-        return Err(unknown(command, name));
+        return Err(foreign::explain_cluster_setting(name).unwrap_or_else(|| unknown(command, name)));
     };
     let values: Option<Vec<String>> = match value {
         DeValue::Array(list) if is_list(arg) => list.iter().map(|value| text(value.get_ref())).collect(),

@@ -346,6 +346,7 @@ pub(crate) enum MemberCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReadLeaseSwitch {
     /// Turn read leases on; the rates of the nodes' clocks must differ by at most 10 %
+    #[command(aliases = ["yes", "true"])]
     On {
         /// How long the voters promise to elect no other leader, from 30ms to 10s [default: the leader's
         /// --election-timeout]
@@ -353,6 +354,7 @@ pub(crate) enum ReadLeaseSwitch {
         promise: Option<Duration>,
     },
     /// Turn read leases off
+    #[command(aliases = ["no", "false"])]
     Off,
 }
 

@@ -8,6 +8,9 @@ fn a_wrong_file_is_refused_with_line_setting_and_remedy() {
         ("data_dir = \"x\"", 1, "did you mean `data-dir`?"),
         ("\nid\u{a0}= \"a:1\"", 2, "a typographic space or quote (U+00A0)"),
         ("id = “a:1”", 1, "a typographic space or quote (U+201C)"),
+        ("browse = on\nPop_Redelivery yes", 2, "run `apexkv-client config pop-redelivery VALUE`"),
+        ("read-leases = true", 1, "run `apexkv-client read-leases on`"),
+        ("data-dir = off", 1, "a setting looks like this"),
         ("config = \"x\"", 1, "there is no setting `config`"),
         ("[server]\nid = \"a:1\"", 1, "remove [server]"),
         ("\npeers = [a:1, b:1]", 2, "a list like this: peers = ["),
@@ -185,5 +188,25 @@ fn the_short_help_fits_a_screen_and_the_long_help_has_every_flag() {
     let long = command.render_long_help().to_string();
     for arg in server_command().get_arguments() {
         assert!(long.contains(&format!("--{}", name(arg))), "{}", name(arg));
+    }
+}
+
+#[test]
+fn every_switch_in_the_file_takes_the_same_words() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let path = scratch.path().join("x.toml");
+    let command = server_command();
+    let switches: Vec<&Arg> = settings(&command).filter(|arg| !arg.get_action().takes_values()).collect();
+    assert!(switches.len() >= 3);
+    let words = [("yes", true), ("on", true), ("True", true), ("NO", false), ("off", false), ("false", false)];
+    for (word, expected) in words {
+        for value in [format!("{word:?}"), word.to_owned(), format!("{word} # a comment")] {
+            let lines: Vec<String> = switches.iter().map(|arg| format!("{} = {value}", name(arg))).collect();
+            std::fs::write(&path, lines.join("\r\n")).expect("the scratch directory is writable");
+            let read = Settings::read(vec!["apexkv".into(), "--config".into(), path.clone().into()]).expect("valid");
+            for arg in &switches {
+                assert_eq!(read.matches.get_flag(arg.get_id().as_str()), expected, "{} = {value}", name(arg));
+            }
+        }
     }
 }

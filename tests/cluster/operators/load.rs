@@ -160,3 +160,31 @@ fn config_reads_and_changes_only_cluster_settings() {
     }
     assert!(run_client(&cluster, &["config"]).1.contains("\npop-redelivery\tyes\n"));
 }
+
+#[test]
+fn cluster_settings_take_the_same_words_and_the_config_file_names_their_command() {
+    let cluster = Cluster::single(&[]);
+    cluster.nodes[0].wait_ready();
+    let mut redis = cluster.nodes[0].redis();
+    let file = cluster.scratch().join("apexkv.toml");
+    let (code, listed) = run_client(&cluster, &["config"]);
+    assert!(code == Some(0) && listed.contains("pop-redelivery\tno"), "{listed}");
+    for (name, default) in listed.lines().filter_map(|line| line.split_once('\t')) {
+        for value in ["yes", "\"yes\""] {
+            std::fs::write(&file, format!("{name} = {value}")).expect("the scratch directory is writable");
+            let arguments = vec!["apexkv".into(), "--config".into(), file.clone().into()];
+            let error = apexkv::config::sources::Settings::read(arguments).expect_err("it is refused").to_string();
+            assert!(error.contains(&format!("`apexkv-client config {name} VALUE`")), "{error}");
+        }
+        if ["yes", "no"].contains(&default) {
+            for (word, stored) in [("on", "yes"), ("Off", "no"), ("TRUE", "yes"), ("false", "no")] {
+                run_all(&mut redis, &format!("CONFIG SET {name} {word}"));
+                assert_eq!(redis.run(&format!("CONFIG GET {name}")), Reply::texts(&[name, stored]));
+            }
+        }
+    }
+    for (word, state) in [("yes", "are on"), ("no", "are off"), ("true", "are on"), ("false", "are off")] {
+        assert_eq!(run_client(&cluster, &["read-leases", word]).0, Some(0), "{word}");
+        assert!(run_client(&cluster, &["read-leases"]).1.contains(state), "{word}");
+    }
+}
