@@ -11,7 +11,7 @@ use crate::commands::streams::BlockingRead;
 use crate::commands::{find, lists, receipts, sorted_sets, streams};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, TAKES, WRAPS, WRITE};
-use crate::keyspace::command::{Command, KeySpec, has_arity};
+use crate::keyspace::command::{Command, HEADER_ARGS, KeySpec, has_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
@@ -20,8 +20,6 @@ use apexkv_client::user::Need;
 use std::ops::Range;
 use std::time::Duration;
 
-/// The number of arguments before the wrapped command.
-const HEADER_ARGS: usize = 3;
 /// The flags of an attempt. A proxied attempt is never forwarded, and needs no receipt, because the log has its reply.
 pub(crate) const IS_WAITING: u8 = 1;
 pub(crate) const IS_PROXIED: u8 = 2;

@@ -1,5 +1,7 @@
 use super::*;
 use crate::keyspace::args::Args;
+use crate::keyspace::command::WRAPPED_NAMES;
+use crate::keyspace::command::flags::BLOCKS;
 use crate::keyspace::meter::DirectMeter;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, NewValue, Stop, Txn};
 use crate::replica::permissions::Permissions;
@@ -104,4 +106,11 @@ fn the_example_in_the_documentation_is_the_real_code() {
     let example = example.collect::<Vec<_>>().join("\n");
     let (row, function) = example.split_once("\n\n").expect("a row and a function");
     assert!(include_str!("mod.rs").contains(&format!("\n    {row}\n")) && include_str!("keys.rs").contains(function));
+}
+
+#[test]
+fn the_log_of_slow_requests_can_name_every_blocking_command() {
+    let mut names: Vec<&str> = all().filter(|command| command.has(BLOCKS)).map(|command| command.name).collect();
+    names.sort_unstable();
+    assert_eq!(names, WRAPPED_NAMES);
 }

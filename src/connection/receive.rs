@@ -55,6 +55,9 @@ pub(crate) fn serve(connection: &Arc<Connection>, host: &Arc<Host>, choose: Choo
         replies: Arc::clone(&connection.replies),
         addresses: connection.socket().addresses().ok(),
     };
+    if let Some(addresses) = session.addresses {
+        session.replies.label.lock().address = addresses.client.to_string();
+    }
     if let Some(protocol) = choose(None, &session) {
         let input = ReceiveBuffer::new(Arc::clone(&connection.transport), Arc::clone(&host.node.outlet.memory.input));
         let client = ConnectedClient::new(Arc::clone(host), session);

@@ -100,6 +100,7 @@ pub(super) fn run(
             cost: (REQUEST_OVERHEAD + 2 * bytes) as u32,
             arrived,
             key: KeyPrefix::of(request.subject()),
+            command: request.name(),
             number: pipeline.returnable(count),
         };
         cost += pending.cost as usize;

@@ -93,6 +93,7 @@ pub(super) fn remove_overdue(
             cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32,
             arrived,
             key: KeyPrefix::of(key),
+            command: "",
             number: None,
         };
         cost += pending.cost as usize;

@@ -59,8 +59,14 @@ pub(crate) fn answer(
     if count > 0 {
         let now = Instant::now();
         let arrived = pipeline.since.unwrap_or(now);
-        let pending = PendingRequest { cost: 0, arrived, key: KeyPrefix::of(reads[0].subject()), number: None };
-        pending.record_reads(now, count, None, &node.outlet.metrics);
+        let pending = PendingRequest {
+            cost: 0,
+            arrived,
+            key: KeyPrefix::of(reads[0].subject()),
+            command: reads[0].name(),
+            number: None,
+        };
+        pending.record_reads(now, count, None, pipeline.replies.recorder());
         node.shared.follower_reads.fetch_add(count as u64, Relaxed);
         pipeline.push([ReplySlot::Ready(Box::new(replies))]);
         pipeline.note_progress(now);

@@ -60,7 +60,8 @@ pub(crate) fn confirm(
     let replies = ReplyQueue::detached(&node.outlet);
     let arrived = Instant::now();
     let slot = replies.next_slot();
-    let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]), number: None };
+    let pending =
+        PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]), command: "", number: None };
     replies.push([ReplySlot::Polled(pending, promise)], |_| ());
     let deadline_ms = timeout_ms(deadline.saturating_duration_since(arrived));
     attached.raft.confirm(EarlyRead { client: ReplyTo::Client(replies), slot, term, deadline_ms });

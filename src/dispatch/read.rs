@@ -34,7 +34,9 @@ use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::{DIRECT_READ_BYTES_MAX, READ_STEP_BYTES};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::ReplyQueue;
-use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Unconfirmed, Wait, fault};
+use crate::service::replies::slots::{
+    LatencyRecorder, PendingRequest, REQUEST_OVERHEAD, ReplySlot, Unconfirmed, Wait, fault,
+};
 use crate::service::replies::values::Values;
 use apexkv_client::user::Need;
 use std::sync::Arc;
@@ -174,6 +176,7 @@ pub(super) fn run(
         cost: REQUEST_OVERHEAD as u32,
         arrived: Instant::now(),
         key: KeyPrefix::of(first.subject()),
+        command: first.name(),
         number: pipeline.returnable(0),
     };
     let follows_writes = pipeline.path != WritePath::None;
@@ -237,7 +240,7 @@ pub(super) fn run(
                 pipeline.replies.with(|slots| slots.returned.add(slot, number, None));
             }
             let error = Reply::from(fault);
-            let record = |count| pending.record_reads(Instant::now(), count, outcome.failure(), &node.outlet.metrics);
+            let record = |count| pending.record_reads(Instant::now(), count, outcome.failure(), client.recorder());
             fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())), record)
         }
     }
@@ -297,7 +300,7 @@ fn answer_confirmed(
         return emit(pipeline, slot, reader, pending, evaluate_all(reader, reads));
     };
     let now = Instant::now();
-    pending.record_reads(now, reads.len(), None, &reader.node.outlet.metrics);
+    pending.record_reads(now, reads.len(), None, pipeline.replies.recorder());
     pipeline.push([ReplySlot::Ready(Box::new(small.replies))]);
     pipeline.note_progress(now);
     Ok(reads.len())
@@ -385,8 +388,9 @@ fn emit<'r>(
     replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
 ) -> Result<usize, Interrupt> {
     let now = Instant::now();
-    let metrics = &reader.node.outlet.metrics;
-    let count = fill(pipeline, slot, reader, replies, |count| pending.record_reads(now, count, None, metrics))?;
+    let anonymous = LatencyRecorder { metrics: &reader.node.outlet.metrics, client: None };
+    let recorder = reader.client.map_or(anonymous, ReplyQueue::recorder);
+    let count = fill(pipeline, slot, reader, replies, |count| pending.record_reads(now, count, None, recorder))?;
     if count > 0 {
         pipeline.note_answered();
     }

@@ -77,6 +77,15 @@ impl<'a> Request<'a> {
         self.call().map_or(&[], Call::subject)
     }
 
+    /// Returns the name of the command that the client has sent, for the log of slow requests.
+    pub(crate) fn name(&self) -> &'static str {
+        match &self.action {
+            Action::Call(call) => call.name(),
+            Action::Multi(_) => "exec",
+            Action::Done(_) => "",
+        }
+    }
+
     /// Returns its label in `apexkv_requests_total`, or `None` if the protocol has answered it.
     pub(crate) fn metric(&self) -> Option<Metric> {
         match &self.action {

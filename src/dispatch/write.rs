@@ -195,8 +195,13 @@ impl<'a> WriteBatch<'a> {
             None => event::Request::Write { slot },
         });
         let Some(reply) = reply else { return self.add_awaited(AwaitedRequest { request, number }, cost) };
-        let pending =
-            PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()), number };
+        let pending = PendingRequest {
+            cost: cost as u32,
+            arrived: self.arrived,
+            key: KeyPrefix::of(request.subject()),
+            command: request.name(),
+            number,
+        };
         self.slots.push(ReplySlot::Write(pending, request.format, reply, guards));
         self.cost += cost;
     }
@@ -309,7 +314,6 @@ fn answer_awaited(
     let outcomes = pipeline.replies.with(|slots| slots.take_outcomes());
     let now = Instant::now();
     let reader = ReadContext { node: &node, values: &attached.values, sender, client: None, term: 0 };
-    let metrics = &node.outlet.metrics;
     let has_succeeded = outcomes.iter().all(|(_, outcome)| outcome.failure().is_none());
     let replies = Arc::clone(&pipeline.replies);
     let mut emitter = Emitter::new(pipeline, &attached.values);
@@ -317,11 +321,12 @@ fn answer_awaited(
         emitter.expect(*slot, outcome, now);
     }
     for (&AwaitedRequest { request, number }, (slot, outcome)) in awaited.iter().zip(outcomes) {
-        let pending = PendingRequest { cost: 0, arrived, key: KeyPrefix::of(request.subject()), number };
+        let pending =
+            PendingRequest { cost: 0, arrived, key: KeyPrefix::of(request.subject()), command: request.name(), number };
         if request.writes() {
-            pending.record_write(now, None, outcome.failure(), metrics);
+            pending.record_write(now, None, outcome.failure(), replies.recorder());
         } else {
-            pending.record_reads(now, 1, outcome.failure(), metrics);
+            pending.record_reads(now, 1, outcome.failure(), replies.recorder());
         }
         emitter.make_room(slot)?;
         let reply = match outcome {

@@ -20,10 +20,11 @@ use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::grants::audit;
 use crate::runtime::grants::step::{self, Step};
+use crate::runtime::slow::{self, ClientLabel};
 use crate::runtime::workers::{WorkerPool, WorkerTask};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
-use crate::service::replies::reply_queue::{ClientLabel, Closed, ReplyQueue, ReplySink};
+use crate::service::replies::reply_queue::{Closed, ReplyQueue, ReplySink};
 use crate::service::session::SharedState;
 use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;
@@ -289,6 +290,7 @@ impl FrameHandler for InboundReader<'_> {
                 let entry = fields.u64()?;
                 let label = ClientLabel { address: fields.text(CHUNK_BYTES)?, name: fields.text(CHUNK_BYTES)? };
                 node.shared.slow_commands.name_client(entry, &label);
+                slow::name_client(entry, label);
             }
             FrameKind::Sync => {
                 let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);

@@ -257,6 +257,12 @@ pub(crate) fn check_key(key: &[u8], limits: &Limits) -> Result<(), Fault> {
     if is_reserved(key) { Err(RESERVED.into()) } else { Ok(()) }
 }
 
+/// The number of arguments before the wrapped command, in a command with [`flags::WRAPS`].
+pub(crate) const HEADER_ARGS: usize = 3;
+/// The commands that can be wrapped: those with [`flags::BLOCKS`].
+pub(crate) const WRAPPED_NAMES: [&str; 10] =
+    ["blmove", "blmpop", "blpop", "brpop", "brpoplpush", "bzmpop", "bzpopmax", "bzpopmin", "xread", "xreadgroup"];
+
 /// A command with its arguments.
 #[derive(Clone, Debug)]
 pub(crate) struct Call<'a> {
@@ -280,6 +286,15 @@ impl Call<'_> {
             return &[];
         }
         self.args.get(1).unwrap_or_default()
+    }
+
+    /// Returns the name of the command, or of the command that it wraps.
+    pub(crate) fn name(&self) -> &'static str {
+        if !self.command.has(flags::WRAPS) {
+            return self.command.name;
+        }
+        let wrapped = self.args.get(HEADER_ARGS).unwrap_or_default();
+        WRAPPED_NAMES.into_iter().find(|name| name.as_bytes().eq_ignore_ascii_case(wrapped)).unwrap_or_default()
     }
 
     /// Whether it names a script that this node's cache lacks.

@@ -32,9 +32,25 @@ pub fn set_limit(limit: Duration) -> bool {
 
 /// Records a completed request if it was slow.
 pub fn answered(took: Duration, request: impl FnOnce() -> SlowRequest) {
+    answered_to(None, "", took, request);
+}
+
+/// Like [`answered`], with the request's client and the name of its command.
+#[inline]
+pub(crate) fn answered_to(
+    client: Option<&dyn SlowClient>,
+    command: &'static str,
+    took: Duration,
+    request: impl FnOnce() -> SlowRequest,
+) {
     if took.as_nanos() as u64 >= SLOW.limit.load(Relaxed) {
-        SLOW.note(request(), took);
+        SLOW.note(client, command, request(), took);
     }
+}
+
+/// Takes the label of a client from the node that has forwarded its batch.
+pub(crate) fn name_client(label_request: u64, client: ClientLabel) {
+    SLOW.name_client(label_request, client);
 }
 
 /// Records the timings of entries that have been applied. Must be called in log order.
@@ -48,19 +64,6 @@ pub fn applied(round: WriteTimings) {
 /// Returns the most recent slow requests as JSON, newest first.
 pub fn json() -> String {
     SLOW.json()
-}
-
-/// Like [`json()`], but hides each key for whose known start `may_show` returns false.
-pub(crate) fn list(may_show: impl Fn(&[u8]) -> bool) -> Value {
-    let shown = |entry: &SlowEntry| {
-        let mut object = entry.json();
-        let start = entry.request.key.known_start();
-        if !start.is_empty() && !may_show(start) {
-            object["key"] = json!("(hidden)");
-        }
-        object
-    };
-    SLOW.recent().iter().map(shown).collect()
 }
 
 /// Returns the most recent slow requests, newest first.
@@ -78,6 +81,20 @@ pub(crate) fn next_id() -> u64 {
 pub(crate) fn limit() -> Option<Duration> {
     let nanoseconds = SLOW.limit.load(Relaxed);
     (nanoseconds != OFF).then(|| Duration::from_nanos(nanoseconds))
+}
+
+/// How SLOWLOG and the status page name a client. It is empty for the client of another node.
+#[derive(Clone, Default)]
+pub(crate) struct ClientLabel {
+    pub(crate) address: String,
+    pub(crate) name: String,
+}
+
+/// The sender of a request. It is asked only if the request was slow.
+pub(crate) trait SlowClient {
+    /// Returns the id under which another node may send the label to [`name_client`], and the label as known here. Must
+    /// not block.
+    fn identify(&self, entry: u64) -> (u64, ClientLabel);
 }
 
 /// The first bytes of a key, padded with zeros. Its size is fixed, so keeping it needs no allocation.
@@ -174,15 +191,21 @@ struct SlowLog {
 struct RecentEntries {
     rounds: VecDeque<WriteTimings>,
     requests: VecDeque<SlowEntry>,
+    /// The labels from other nodes. A batch's label is sent once, and may arrive before a request of it turns out slow.
+    labels: VecDeque<(u64, ClientLabel)>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct SlowEntry {
     /// See [`next_id`].
     pub(crate) id: u64,
     pub(crate) at: SystemTime,
     pub(crate) took: Duration,
     pub(crate) request: SlowRequest,
+    /// The name of the first command, or empty if it is unknown.
+    pub(crate) command: &'static str,
+    pub(crate) client: ClientLabel,
+    label_request: u64,
     /// Set for a write that took effect.
     round: Option<WriteTimings>,
 }
@@ -199,7 +222,11 @@ impl SlowLog {
         SlowLog {
             limit: AtomicU64::new(OFF),
             lines: Throttle::new(Duration::from_secs(1)),
-            recent: Mutex::new(RecentEntries { rounds: VecDeque::new(), requests: VecDeque::new() }),
+            recent: Mutex::new(RecentEntries {
+                rounds: VecDeque::new(),
+                requests: VecDeque::new(),
+                labels: VecDeque::new(),
+            }),
         }
     }
 
@@ -207,14 +234,27 @@ impl SlowLog {
         push(&mut self.recent.lock().rounds, round);
     }
 
-    fn note(&self, request: SlowRequest, took: Duration) {
+    fn name_client(&self, label_request: u64, client: ClientLabel) {
         let mut recent = self.recent.lock();
+        for entry in recent.requests.iter_mut().filter(|entry| entry.label_request == label_request) {
+            entry.client = client.clone();
+        }
+        push(&mut recent.labels, (label_request, client));
+    }
+
+    #[cold]
+    fn note(&self, client: Option<&dyn SlowClient>, command: &'static str, request: SlowRequest, took: Duration) {
+        let id = next_id();
+        let (label_request, local) = client.map_or((id, ClientLabel::default()), |client| client.identify(id));
+        let mut recent = self.recent.lock();
+        let forwarded = recent.labels.iter().find(|(asked, _)| *asked == label_request);
+        let client = forwarded.map_or(local, |(_, label)| label.clone());
         let round = request.version.and_then(|version| {
             let at = recent.rounds.partition_point(|round| round.last < version);
             recent.rounds.get(at).filter(|round| round.last - round.count < version).copied()
         });
-        let slow = SlowEntry { id: next_id(), at: SystemTime::now(), took, request, round };
-        push(&mut recent.requests, slow);
+        let slow = SlowEntry { id, at: SystemTime::now(), took, request, command, client, label_request, round };
+        push(&mut recent.requests, slow.clone());
         drop(recent);
         if let Some(left_out) = self.lines.allow() {
             log::warn!(target: "slow", "{slow}{left_out}");
@@ -222,7 +262,7 @@ impl SlowLog {
     }
 
     fn recent(&self) -> Vec<SlowEntry> {
-        self.recent.lock().requests.iter().rev().copied().collect()
+        self.recent.lock().requests.iter().rev().cloned().collect()
     }
 
     fn json(&self) -> String {
@@ -243,6 +283,16 @@ impl SlowEntry {
             ("apply", milliseconds(committed, applied)),
             ("answer", milliseconds(applied, arrived + self.took)),
         ])
+    }
+
+    /// Returns the entry as JSON, without its client. Hides the key if `may_show` returns false for its known start.
+    pub(crate) fn redacted_json(&self, may_show: impl Fn(&[u8]) -> bool) -> Value {
+        let mut object = self.json();
+        let start = self.request.key.known_start();
+        if !start.is_empty() && !may_show(start) {
+            object["key"] = json!("(hidden)");
+        }
+        object
     }
 
     fn json(&self) -> Value {

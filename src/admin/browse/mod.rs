@@ -7,7 +7,7 @@
 //! | `scope` | the keys that a user may read |
 //! | `reader` | one request: its parameters and its budget |
 //! | `listing`, `value`, `leases` | the views: keys and queues; one key; leases and locks |
-//! | `space`, `commands` | the largest folders; the busiest and the slowest commands |
+//! | `space`, `commands`, `slow_requests` | the largest folders; the busiest commands; the slow requests |
 //! | `jobs`, `groups` | the queues of job libraries; the consumer groups of a stream |
 //! | `text`, `names` | bytes as text; references to keys of any length |
 //! | `page.js`, `page.css` | the browser's part of the page |
@@ -20,6 +20,7 @@ mod listing;
 mod names;
 mod reader;
 mod scope;
+pub(super) mod slow_requests;
 mod space;
 pub(super) mod text;
 mod value;
@@ -29,12 +30,10 @@ use crate::admin::http::{HttpRequest, HttpResponse};
 use crate::admin::status::StatusView;
 use crate::raft::RoleName;
 use crate::replica::permissions::Permissions;
-use crate::runtime::slow;
 use crate::service::limits::BROWSE_AGE_MS_MAX;
 use crate::service::users::caller::Caller;
-use crate::storage::files::reserved::PREFIX;
 use apexkv_client::user::Need;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// All its routes start with this.
 pub(super) const PATH: &str = "/browse/";
@@ -58,7 +57,7 @@ const VIEWS: [(&str, View); 8] = [
     ("locks", leases::locks),
     ("space", space::view),
     ("commands", commands::view),
-    ("slow", slow_view),
+    ("slow", slow_requests::view),
 ];
 
 /// Handles a path below [`PATH`], for a client that has passed the port's checks of host and login.
@@ -119,17 +118,6 @@ fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusVie
         "reads_all": permissions.include(Need::ReadAll(b"")),
     });
     Ok(view)
-}
-
-fn slow_view(reader: &Reader<'_>) -> ViewResult {
-    let threshold_ms = slow::limit().map(|limit| limit.as_millis() as u64);
-    Ok(json!({ "rows": slow_requests(reader.permissions), "threshold_ms": threshold_ms }))
-}
-
-/// Returns the slow requests, without the keys that the user may not read. Only the start of a key is known, so a grant
-/// must cover that. That start has lost its trailing zeros, one of which may end the prefix of reserved keys.
-pub(super) fn slow_requests(permissions: &Permissions) -> Value {
-    slow::list(|start| !start.starts_with(&PREFIX[..PREFIX.len() - 1]) && permissions.include(Need::ReadAll(start)))
 }
 
 #[cfg(test)]

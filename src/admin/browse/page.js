@@ -252,14 +252,20 @@ const STAGES = ['inbox', 'own disk', 'majority', 'apply', 'answer'];
 function slowView(page) {
   const stages = row => STAGES.map(stage => [stage, row[stage.replace(' ', '_') + '_ms']]).filter(([, ms]) => ms)
     .sort((a, b) => b[1] - a[1]).slice(0, 3).map(([stage, ms]) => `${stage} ${grouped(ms)} ms`);
-  const rows = page.rows.map(row => ['tr', row.time, new Date(row.time).toLocaleTimeString('en-GB'), row.kind == 'write' ? `write of ${bytes(row.bytes)}` : `read of ${counted(row.keys, 'key')}`,
-    h(/^(several keys|\(hidden\))$/.test(row.key) ? 'span.faint' : 'span.data', row.key), grouped(row.took_ms) + ' ms', row.failure ? h('span.problem', row.failure) : stages(row).join(' · ')]);
-  const limit = page.threshold_ms, heading = limit == null ? 'Slow requests' : `Requests slower than ${grouped(limit)} ms`;
-  return [h('div.card', h('div.bar', h('span', h('b', heading), h('span.faint', ' · at this node, newest first'))),
-    rows.length ? table([['Time', 'clock'], ['Request', 'medium.roomy'], ['Key starts with'], ['Took', 'number'], ['Where the time went', 'wide.wraps.stages']], rows)
-      : limit == null ? empty('The slow log is off', 'Start the node with `--slow 1s`, or set `slow` in its settings file and reload.')
-      : empty('No slow requests', (page.state.leads ? '' : 'Most requests run at the leader: open its page. ') + 'To see more, lower `--slow`.')),
-    rows.length > 0 && note('The log keeps at most 12 bytes of a key, up to its first `/` or `:`. They are hidden unless you may read all keys that start with them.')];
+  const request = row => row.kind == 'run' ? data(row.command) : [row.command && [data(row.command), ' '],
+    h(/^(several keys|\(hidden\))$/.test(row.key) ? 'span.faint' : 'span.data', row.key),
+    h('span.faint', row.kind == 'write' ? ` · write of ${bytes(row.bytes)}` : ` · read of ${counted(row.keys, 'key')}`)];
+  const cause = row => row.failure ? h('span.problem', row.failure) : row.kind == 'run' ? 'running the command' : stages(row).join(' · ');
+  const rows = page.rows.map(row => ['tr', row.id, new Date(row.time).toLocaleTimeString('en-GB'), request(row),
+    row.client ? data(row.client) : h('span.faint', page.is_admin ? 'unknown' : '(hidden)'), time(row.us), cause(row)]);
+  const columns = [['Time', 'clock.roomy'], ['Command', 'wraps'], ['Client', 'wraps'], ['Took', 'number'], ['Where the time went', 'medium.wide.wraps']];
+  const waits = page.threshold_ms == null ? 'Requests that wait are not listed, because `--slow` is 0.'
+    : `A request is listed if its reply took over ${grouped(page.threshold_ms)} ms (\`--slow\`), with the start of its key if you may read all such keys.`;
+  const runs = page.is_admin ? 'A command that ran for longer than `slowlog-log-slower-than` gets a row with its arguments.'
+    : 'Only admins see the clients, and the commands that ran for long.';
+  return [h('div.card', h('div.bar', h('span', h('b', 'Slow requests'), h('span.faint', ' · at this node, newest first'))),
+    rows.length ? table(columns, rows) : empty('No slow requests', page.state.leads ? '' : 'Most requests run at the leader: open its page.')),
+    note(`${waits} ${runs}`)];
 }
 
 function spaceView({ rows, total, is_complete, age_ms }) {
@@ -297,16 +303,7 @@ function commandsView(page) {
   const columns = [['Command'], ['Calls/s', 'number'], ['', 'roomy'], ['Time/s', 'number'], ['', 'roomy'], ['All calls', 'number.wide']];
   const heading = h('span', h('b', 'Busiest commands'), h('span.faint', ' · at this node, in the last seconds'));
   return [h('div.card', { id: 'busiest' }, h('div.bar', heading), lines.length ? table(columns, lines) : empty('No commands yet', 'Redis commands appear here.')),
-    note("A call counts at its client's node, and its time mostly at the leader. `GET`, `SET` and the like are not timed."), slowestCard(page.slowest)];
-}
-
-function slowestCard(commands) {
-  const lines = commands?.map(row => ['tr', row.id, new Date(row.time).toLocaleTimeString('sv-SE'), data(row.command), row.client, time(row.us), share(row.us, commands[0].us)]);
-  const columns = [['Time', 'clock.roomy'], ['Command', 'wraps'], ['Client', 'medium.wraps.roomy'], ['Took', 'number'], ['', 'medium.wide']];
-  const instead = commands ? empty('No slow commands', 'Most commands run at the leader. `slowlog-log-slower-than` sets the threshold.')
-    : empty('Only admins see slow commands', 'They show the keys of all users.');
-  return h('div.card', { id: 'slowest' }, h('div.bar', h('span', h('b', 'Slowest commands'), h('span.faint', " · in this node's SLOWLOG"))),
-    lines?.length ? table(columns, lines) : instead);
+    note("A call counts at its client's node, and its time mostly at the leader. `GET`, `SET` and the like are not timed.")];
 }
 
 // The title, the function that renders it, and the parameters of its request.

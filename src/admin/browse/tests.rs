@@ -1,6 +1,7 @@
 use super::*;
 use crate::admin::browse::text::escape;
 use crate::replica::age::{LEADS, NO_STATE, UNKNOWN_AGE};
+use crate::runtime::slow;
 use crate::service::cluster::clock::machine_time;
 use crate::service::limits::{BROWSE_LIVE_VALUE_BYTES, BROWSE_ROWS_MAX, BROWSE_STRING_BYTES, BROWSE_VISITS_MAX};
 use crate::service::replies::values::Values;
@@ -11,6 +12,7 @@ use crate::storage::fixture;
 use crate::storage::recovery::OpenedStorage;
 use apexkv_client::text::base64;
 use apexkv_client::user::{Grant, Hash, User};
+use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -207,6 +209,14 @@ fn a_user_learns_nothing_about_keys_that_it_may_not_read() {
     assert_eq!(node.view("root", "leases")["total"], 2);
 }
 
+struct NamedClient;
+
+impl slow::SlowClient for NamedClient {
+    fn identify(&self, entry: u64) -> (u64, slow::ClientLabel) {
+        (entry, slow::ClientLabel { address: String::new(), name: "payroll".to_owned() })
+    }
+}
+
 #[test]
 fn a_slow_request_shows_its_key_only_to_those_who_may_read_it() {
     let mut node = Node::new(true, true);
@@ -217,11 +227,19 @@ fn a_slow_request_shows_its_key_only_to_those_who_may_read_it() {
     for key in [&b"slow-a/1"[..], b"slow-b/1", &user_key(b"x"), NEVER] {
         let kind = slow::SlowRequestKind::Reads { count: 1 };
         let key = slow::KeyPrefix::of(key);
-        slow::answered(hour, || slow::SlowRequest { kind, key, arrived: Instant::now(), failure: None, version: None });
+        slow::answered_to(Some(&NamedClient), "get", hour, || slow::SlowRequest {
+            kind,
+            key,
+            arrived: Instant::now(),
+            failure: None,
+            version: None,
+        });
     }
     for target in ["/slow", "/browse/slow"] {
         let shown = |user| ["slow-a/", "slow-b/", "apexkv"].map(|key| node.get(user, target).1.contains(key));
         assert_eq!([shown("shop"), shown("root")], [[true, false, false], [true, true, false]], "{target}");
+        let names_client = ["shop", "root"].map(|user| node.get(user, target).1.contains("payroll"));
+        assert_eq!(names_client, [false, target == "/browse/slow"], "{target}");
     }
 }
 

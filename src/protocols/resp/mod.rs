@@ -131,9 +131,6 @@ impl Resp {
         if resp.state.sentinel.is_some() {
             resp.state.node = Arc::default();
         }
-        if let Some(addresses) = session.addresses {
-            session.replies.label.lock().address = addresses.client.to_string();
-        }
         resp.state.registration = Some(Registration::new(&resp.state.node, session));
         resp.state.publish();
         resp

@@ -12,7 +12,6 @@ use crate::protocols::resp::unknown::bad_subcommand;
 use crate::runtime::slow::{self, SlowEntry, SlowRequestKind};
 use crate::service::activity::slow_commands::SlowCommand;
 use crate::service::replies::reply::Reply;
-use crate::service::replies::reply_queue::ClientLabel;
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;
@@ -61,15 +60,15 @@ fn entries_from(first_id: u64, context: &Context<'_>) -> impl Iterator<Item = Sl
     entries.into_iter().take(slow::KEPT_MAX)
 }
 
-/// Of a request that waited, only the kind and the start of the key are known.
-fn as_command(SlowEntry { id, at, took, request, .. }: SlowEntry) -> SlowCommand {
+/// The arguments of a request that waited are not kept, so its kind and the start of its key stand for them.
+fn as_command(SlowEntry { id, at, took, request, client, .. }: SlowEntry) -> SlowCommand {
     let (kind, size) = match request.kind {
         SlowRequestKind::Write { bytes } => ("write", format!("({bytes} bytes)")),
         SlowRequestKind::Reads { count } => ("read", format!("({count} keys)")),
     };
     let failure = request.failure.map(|failure| format!("({failure})"));
     let words = [kind.to_owned(), request.key.to_string(), size].into_iter().chain(failure);
-    SlowCommand { id, at, took, args: words.map(String::into_bytes).collect(), client: ClientLabel::default() }
+    SlowCommand { id, at, took, args: words.map(String::into_bytes).collect(), client }
 }
 
 fn describe(SlowCommand { id, at, took, args, client }: SlowCommand) -> Reply<'static> {

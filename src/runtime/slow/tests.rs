@@ -30,12 +30,19 @@ fn a_slow_write_tells_where_its_time_went() {
         failure: None,
         version: Some(7),
     };
-    log.note(write, Duration::from_millis(1250));
+    log.note(None, "", write, Duration::from_millis(1250));
     log.note(
+        None,
+        "",
         SlowRequest { kind: SlowRequestKind::Reads { count: 3 }, version: None, ..write },
         Duration::from_millis(1100),
     );
-    log.note(SlowRequest { failure: Some("no majority"), version: None, ..write }, Duration::from_millis(5000));
+    log.note(
+        None,
+        "",
+        SlowRequest { failure: Some("no majority"), version: None, ..write },
+        Duration::from_millis(5000),
+    );
     let lines: Vec<String> = log.recent.lock().requests.iter().map(SlowEntry::to_string).collect();
     assert_eq!(
         lines,
@@ -48,6 +55,32 @@ fn a_slow_write_tells_where_its_time_went() {
     );
     let listed: Value = serde_json::from_str(&log.json()).expect("JSON");
     assert_eq!((&listed[2]["own_disk_ms"], &listed[0]["failure"]), (&json!(1208), &json!("no majority")), "{listed}");
+}
+
+/// A client of another node, with the id of the request for its label.
+struct ForwardedClient(u64);
+
+impl SlowClient for ForwardedClient {
+    fn identify(&self, _: u64) -> (u64, ClientLabel) {
+        (self.0, ClientLabel::default())
+    }
+}
+
+#[test]
+fn a_label_names_the_requests_of_its_batch_whenever_it_arrives() {
+    let kind = SlowRequestKind::Reads { count: 1 };
+    let read = SlowRequest { kind, key: KeyPrefix::of(b"k"), arrived: Instant::now(), failure: None, version: None };
+    for arrival in 0..3 {
+        let log = SlowLog::new();
+        for (step, batch) in [1, 2, 1].into_iter().enumerate() {
+            log.note(Some(&ForwardedClient(batch)), "get", read, Duration::ZERO);
+            if step == arrival {
+                log.name_client(1, ClientLabel { address: String::new(), name: "worker".to_owned() });
+            }
+        }
+        let names: Vec<String> = log.recent().into_iter().map(|entry| entry.client.name).collect();
+        assert_eq!(names, ["worker", "", "worker"], "after step {arrival}");
+    }
 }
 
 fn round(after: &impl Fn(u64) -> Instant) -> WriteTimings {

@@ -1,8 +1,8 @@
 //! The commands that ran for long on this node. [`crate::runtime::slow`] has the requests that waited for long.
 
-use crate::runtime::slow::{self, KEPT_MAX};
+use crate::runtime::slow::{self, ClientLabel, KEPT_MAX};
 use crate::service::activity::shown::{ShownLimits, shown};
-use crate::service::replies::reply_queue::{ClientLabel, ReplyQueue};
+use crate::service::replies::reply_queue::ReplyQueue;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};

@@ -14,6 +14,7 @@ use crate::runtime::grants::step;
 use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
+use crate::runtime::slow::{ClientLabel, SlowClient};
 use crate::service::budgets::memory::{ClientMemory, Reservation, Share};
 use crate::service::budgets::message_holders::MessageHolder;
 use crate::service::cluster::node_view::NodeView;
@@ -21,7 +22,7 @@ use crate::service::replies::chunks::Streamer;
 use crate::service::replies::flusher::{BlockedClient, Flusher, StallLimits};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
-use crate::service::replies::slots::{ReplySlot, ReplySlots, Wait, WrittenEntry};
+use crate::service::replies::slots::{LatencyRecorder, ReplySlot, ReplySlots, Wait, WrittenEntry};
 use crate::service::replies::unsent_messages::SharedMessage;
 use parking_lot::Mutex;
 use std::os::fd::BorrowedFd;
@@ -114,13 +115,6 @@ pub(crate) struct Outlet {
     pub(crate) flusher: Flusher,
 }
 
-/// How SLOWLOG names a Redis client. It is empty for the client of another node.
-#[derive(Clone, Default)]
-pub(crate) struct ClientLabel {
-    pub(crate) address: String,
-    pub(crate) name: String,
-}
-
 /// The replies of one client. A request carries it to the Raft thread and back.
 pub struct ReplyQueue {
     id: u64,
@@ -174,6 +168,13 @@ enum DeferredChange {
     Slots(Vec<ReplySlot>),
 }
 
+impl SlowClient for ReplyQueue {
+    fn identify(&self, entry: u64) -> (u64, ClientLabel) {
+        let label_request = self.ask_for_label(entry);
+        (label_request, self.label.lock().clone())
+    }
+}
+
 impl ReplyQueue {
     /// Creates a queue. `id` identifies the client.
     pub(crate) fn new(id: u64, sink: Arc<dyn ReplySink>, outlet: Arc<Outlet>) -> ReplyQueue {
@@ -205,6 +206,10 @@ impl ReplyQueue {
     /// See [`ReplySink::ask_for_label`].
     pub(crate) fn ask_for_label(&self, entry: u64) -> u64 {
         self.sink.ask_for_label(entry)
+    }
+
+    pub(crate) fn recorder(&self) -> LatencyRecorder<'_> {
+        LatencyRecorder { metrics: &self.outlet.metrics, client: Some(self) }
     }
 
     pub(crate) fn output_share(&self) -> &Share {
@@ -276,7 +281,7 @@ impl ReplyQueue {
         let cost = self.with(|slots| {
             let mut cost = 0;
             for (id, reply, entry) in replies {
-                cost += slots.executed(id, &reply, entry, now, &self.outlet.metrics, streamer);
+                cost += slots.executed(id, &reply, entry, now, self.recorder(), streamer);
             }
             cost
         });
@@ -546,10 +551,10 @@ impl ReplyQueue {
 
     fn apply_outcomes(&self, outcomes: impl IntoIterator<Item = (SlotId, Outcome)>, state: &mut QueueState) {
         let now = Instant::now();
-        let Outlet { metrics, cluster, memory, .. } = &*self.outlet;
+        let Outlet { cluster, memory, .. } = &*self.outlet;
         let mut cost = 0;
         for (id, outcome) in outcomes {
-            cost += state.slots.apply_outcome(id, outcome, now, cluster.as_ref(), metrics);
+            cost += state.slots.apply_outcome(id, outcome, now, cluster.as_ref(), self.recorder());
         }
         memory.in_flight.release(cost);
     }

@@ -6,7 +6,7 @@ use crate::replica::outcome::{Busy, Outcome};
 use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::{Promise, Waker};
-use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
+use crate::runtime::slow::{self, KeyPrefix, SlowClient, SlowRequestKind};
 use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::PIPELINE_REPLIES_BYTES_MAX;
@@ -38,8 +38,17 @@ pub(crate) struct PendingRequest {
     pub(crate) arrived: Instant,
     /// For the log of slow requests.
     pub(crate) key: KeyPrefix,
+    /// The command's name for the log of slow requests, or empty.
+    pub(crate) command: &'static str,
     /// Its number on its connection, if it is resent when this node has lost its leadership; see `returned.rs`.
     pub(crate) number: Option<NonZeroU64>,
+}
+
+/// Where the latency of a request is recorded, and whom the log of slow requests names.
+#[derive(Clone, Copy)]
+pub(crate) struct LatencyRecorder<'a> {
+    pub(crate) metrics: &'a Metrics,
+    pub(crate) client: Option<&'a dyn SlowClient>,
 }
 
 /// The entry with which a command has taken effect.
@@ -163,7 +172,7 @@ impl ReplySlots {
         outcome: Outcome,
         now: Instant,
         cluster: &dyn NodeView,
-        metrics: &Metrics,
+        recorder: LatencyRecorder<'_>,
     ) -> usize {
         let cost = match self.take(id) {
             ReplySlot::Write(pending, format, reply, guards) => {
@@ -174,7 +183,7 @@ impl ReplySlots {
                 }
                 let version =
                     if let Some(WriteResult::Written { version, .. }) = decided { Some(version) } else { None };
-                pending.record_write(now, version, outcome.failure(), metrics);
+                pending.record_write(now, version, outcome.failure(), recorder);
                 let reply = match decided {
                     Some(result) => guards.reply(result, reply),
                     None => fault(&outcome, true, cluster).into(),
@@ -186,7 +195,7 @@ impl ReplySlots {
             ReplySlot::Reads(pending, reads) => {
                 let Unconfirmed { mut replies, formats } = *reads;
                 self.held -= replies.memory();
-                pending.record_reads(now, formats.len(), outcome.failure(), metrics);
+                pending.record_reads(now, formats.len(), outcome.failure(), recorder);
                 if !matches!(outcome, Outcome::Proceed) {
                     let fault = fault(&outcome, false, cluster);
                     let unconfirmed = std::mem::take(&mut replies);
@@ -212,7 +221,7 @@ impl ReplySlots {
                 cost
             }
             ReplySlot::Polled(pending, promise) => {
-                pending.record_reads(now, 1, outcome.failure(), metrics);
+                pending.record_reads(now, 1, outcome.failure(), recorder);
                 self.fill(id, Encoded::default());
                 let confirmed =
                     if matches!(outcome, Outcome::Proceed) { Ok(()) } else { Err(fault(&outcome, false, cluster)) };
@@ -233,7 +242,7 @@ impl ReplySlots {
         reply: &Reply<'_>,
         entry: Option<WrittenEntry>,
         now: Instant,
-        metrics: &Metrics,
+        recorder: LatencyRecorder<'_>,
         streamer: &Streamer,
     ) -> usize {
         let ReplySlot::Executed(pending, format) = self.take(id) else {
@@ -246,7 +255,7 @@ impl ReplySlots {
             _ => None,
         };
         let version = entry.map(|entry| entry.index);
-        pending.record_write(now, version, failure, metrics);
+        pending.record_write(now, version, failure, recorder);
         self.note_end(id, &pending, reply, version.is_some());
         let own_entry = entry.filter(|entry| !entry.is_shared).map(|entry| entry.index);
         self.reply(id, format, own_entry, |out| out.push_pinned(format, reply, streamer));
@@ -547,24 +556,36 @@ impl PendingRequest {
         now: Instant,
         version: Option<u64>,
         failure: Option<&'static str>,
-        metrics: &Metrics,
+        recorder: LatencyRecorder<'_>,
     ) {
         let took = now.saturating_duration_since(self.arrived);
         if failure.is_none() {
-            metrics.write_duration.observe(took);
+            recorder.metrics.write_duration.observe(took);
         }
         let kind = SlowRequestKind::Write { bytes: (self.cost as usize).saturating_sub(REQUEST_OVERHEAD) };
-        slow::answered(took, || slow::SlowRequest { kind, key: self.key, arrived: self.arrived, failure, version });
+        slow::answered_to(recorder.client, self.command, took, || slow::SlowRequest {
+            kind,
+            key: self.key,
+            arrived: self.arrived,
+            failure,
+            version,
+        });
     }
 
     /// Records the latency of `count` reads that were answered together.
-    pub(crate) fn record_reads(&self, now: Instant, count: usize, failure: Option<&'static str>, metrics: &Metrics) {
+    pub(crate) fn record_reads(
+        &self,
+        now: Instant,
+        count: usize,
+        failure: Option<&'static str>,
+        recorder: LatencyRecorder<'_>,
+    ) {
         let took = now.saturating_duration_since(self.arrived);
         if failure.is_none() {
-            metrics.read_duration.observe_many(took, count as u64);
+            recorder.metrics.read_duration.observe_many(took, count as u64);
         }
         let kind = SlowRequestKind::Reads { count };
-        slow::answered(took, || slow::SlowRequest {
+        slow::answered_to(recorder.client, self.command, took, || slow::SlowRequest {
             kind,
             key: self.key,
             arrived: self.arrived,

@@ -1,5 +1,6 @@
 //! Slow requests: the log output and `/slow` say where their time went.
 
+use crate::clients::blocking::{leader_and_follower, run_all};
 use crate::harness::node::{STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::Reply;
 use crate::harness::{Cluster, STEADY, wait_for};
@@ -77,4 +78,29 @@ fn a_read_that_waits_for_a_majority_says_so() {
     assert_eq!(read.join().expect("no panic").expect("the cluster works again"), Some(b"value".to_vec()));
     // Log lines are rate-limited, but this list is not.
     wait_for("the read is listed", TIMEOUT, || node.http_get("/slow").1.contains("\"kind\":\"read\"").then_some(()));
+}
+
+#[test]
+fn one_view_names_the_command_and_the_client_of_each_slow_request() {
+    let cluster = Cluster::for_redis(3, &["--slow", "1us", "--browse"]);
+    let [leader, follower] = leader_and_follower(&cluster);
+    run_all(&mut leader.redis(), "CONFIG SET slowlog-log-slower-than 0");
+    let find = |kind: &str, command: &str, client: &str| {
+        let view: Value = serde_json::from_str(&leader.http_get("/browse/slow").1).ok()?;
+        let mut rows = view["rows"].as_array()?.iter().filter(|row| row["kind"] == kind && row["command"] == command);
+        rows.any(|row| row["client"].as_str().is_some_and(|shown| shown.starts_with(client))).then_some(())
+    };
+    for (node, name) in [(leader, "direct"), (follower, "forwarded")] {
+        let mut redis = node.redis();
+        run_all(&mut redis, &format!("CLIENT SETNAME {name}"));
+        for (kind, command) in [("write", "SET"), ("write", "BLPOP"), ("run", "RPUSH jobs a")] {
+            // A follower may answer from its own log before the leader asks for the client, so the commands repeat.
+            wait_for(&format!("{command} of {name}"), TIMEOUT, || {
+                run_all(&mut redis, "SET key value; RPUSH jobs a; BLPOP jobs 0");
+                find(kind, command, name)
+            });
+        }
+    }
+    leader.client(TIMEOUT).get(b"key").expect("the cluster works");
+    wait_for("the address of a native client", TIMEOUT, || find("read", "GET", "127."));
 }

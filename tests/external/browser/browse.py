@@ -275,9 +275,11 @@ class Check:
         self.holds("bars show the shares", "document.querySelector('#list progress').position", 0.5)
         leader.send(["SLOWLOG", "RESET"])
         follower.send(["CLIENT", "SETNAME", "<b>reports"], ["EVAL", "for i = 1, 3e7 do end return 1 -- <img src=x>", 0])
+        self.browser.open(leader.url + "/#slow")
+        self.says("a slow script is shown as text", "#list tbody", "<img src=x>")
+        self.says("with its client", "#list tbody", "<b>reports")
         self.browser.open(leader.url + "/#commands")
-        self.says("a slow script is shown as text", "#slowest tbody", "<img src=x>")
-        self.says("with its client", "#slowest tbody", "<b>reports")
+        self.says("the commands are listed", "#busiest", "Busiest commands")
         leader.send(*[["HLEN", "polled"]] * 500)
         self.says("the busiest command comes first", "#busiest tbody tr:first-child", "HLEN")
 

@@ -12,7 +12,7 @@ fn write(queue: &ReplyQueue) -> ReplySlot {
     let reply =
         |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
     ReplySlot::Write(
-        PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key"), number: None },
+        PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key"), command: "set", number: None },
         FORMAT,
         reply,
         Default::default(),
