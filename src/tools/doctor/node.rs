@@ -9,6 +9,8 @@ use crate::net::accept::{all_families, is_foreign, try_address};
 use crate::net::tls::Tls;
 use std::io::ErrorKind;
 use std::net::{IpAddr, ToSocketAddrs};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 
 fn addresses(id: &str) -> std::io::Result<Vec<IpAddr>> {
@@ -45,24 +47,30 @@ pub(super) fn owner(config: &Config) -> Vec<DoctorFinding> {
 
 /// Checks that this node can listen on its ports.
 pub(super) fn ports(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<DoctorFinding> {
-    let process = running_process(config);
+    let process = find_process(config);
     let ports = listen_addresses(config, etcd);
-    let mut findings: Vec<DoctorFinding> =
-        ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
+    let mut findings: Vec<DoctorFinding> = ports.iter().flat_map(|(flag, name)| port(flag, name, process)).collect();
     if let Err(error) = preflight::distinct_sockets(config, etcd) {
         findings.push(DoctorFinding::bad(format!("ports: {error}")));
     }
     if !findings.is_empty() {
         return findings;
     }
-    vec![DoctorFinding::good(match process {
-        Some(process) => format!("ports: this node is already running, as process {process}"),
-        None => {
+    vec![match process {
+        NodeProcess::Answering(id) => {
+            DoctorFinding::good(format!("ports: this node is already running, as process {id}"))
+        }
+        NodeProcess::Silent(id) => DoctorFinding::warning(format!(
+            "ports: process {id} runs on this node's data directory, but gives no status at {}: it may be starting, \
+             slow or paused; read its log, and run this command again",
+            config.listen_admin
+        )),
+        NodeProcess::Absent | NodeProcess::Unknown => {
             let mut numbers: Vec<&str> = ports.iter().filter_map(|(_, name)| name.rsplit(':').next()).collect();
             let last = numbers.pop().unwrap_or_default();
-            format!("ports: {} and {last} are free", numbers.join(", "))
+            DoctorFinding::good(format!("ports: {} and {last} are free", numbers.join(", ")))
         }
-    })]
+    }]
 }
 
 /// Checks the node's TLS files and its root secret.
@@ -132,9 +140,9 @@ pub(super) fn problems(config: &Config) -> Vec<DoctorFinding> {
     problems.iter().filter_map(finding).collect()
 }
 
-/// Checks one listen address by the same rules as the server's `addresses::listen`. If the node `is_running`, ports in
+/// Checks one listen address by the same rules as the server's `addresses::listen`. If the node is running, ports in
 /// use are its own.
-fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
+fn port(flag: &str, name: &str, process: NodeProcess) -> Vec<DoctorFinding> {
     let Ok(addresses) = name.to_socket_addrs() else {
         return vec![DoctorFinding::bad(format!(
             "ports: {name} does not resolve: name an address of this machine with {flag}"
@@ -146,11 +154,14 @@ fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
     for address in all_families(addresses.collect()) {
         match try_address(address) {
             Ok(()) => local = true,
-            Err(error) if is_running && error.kind() == ErrorKind::AddrInUse => local = true,
+            Err(error) if process.id().is_some() && error.kind() == ErrorKind::AddrInUse => local = true,
             Err(error) if is_foreign(&error) => foreign.push(address.ip()),
             Err(error) => {
                 local = true;
                 findings.push(DoctorFinding::bad(match error.kind() {
+                    ErrorKind::AddrInUse if process == NodeProcess::Unknown => {
+                        format!("ports: {address} is in use, perhaps by this node: run this command as the node's user")
+                    }
                     ErrorKind::AddrInUse => {
                         format!(
                             "ports: another process listens on {address}: stop it, or choose another port with {flag}"
@@ -181,7 +192,52 @@ fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
 
 /// Returns the node's process id, if it is running on this data directory.
 pub(super) fn running_process(config: &Config) -> Option<u64> {
-    running_status(config)?["pid"].as_u64()
+    find_process(config).id()
+}
+
+/// The process that runs on the data directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NodeProcess {
+    Answering(u64),
+    /// It holds the directory's lock, but has not sent its STATUS in time.
+    Silent(u64),
+    Absent,
+    /// No node has answered, and this user may not read the lock file.
+    Unknown,
+}
+
+impl NodeProcess {
+    fn id(self) -> Option<u64> {
+        match self {
+            NodeProcess::Answering(id) | NodeProcess::Silent(id) => Some(id),
+            NodeProcess::Absent | NodeProcess::Unknown => None,
+        }
+    }
+}
+
+fn find_process(config: &Config) -> NodeProcess {
+    if let Some(id) = running_status(config).and_then(|status| status["pid"].as_u64()) {
+        return NodeProcess::Answering(id);
+    }
+    match lock_holder(&config.data_dir.join("lock")) {
+        Ok(Some(id)) => NodeProcess::Silent(id),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => NodeProcess::Unknown,
+        Ok(None) | Err(_) => NodeProcess::Absent,
+    }
+}
+
+/// Returns the process that the lock file names, if that process still holds the lock. Trying the lock instead could
+/// keep a node from starting.
+fn lock_holder(file: &Path) -> std::io::Result<Option<u64>> {
+    let written = std::fs::read_to_string(file)?;
+    let id = written.trim();
+    // The device is not compared, because btrfs and overlayfs give `stat` another number.
+    let inode = format!(":{}", std::fs::metadata(file)?.ino());
+    let is_held = std::fs::read_to_string("/proc/locks")?.lines().any(|line| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        matches!(fields[..], [_, "FLOCK", _, "WRITE", holder, place, ..] if holder == id && place.ends_with(&inode))
+    });
+    Ok(if is_held { id.parse().ok() } else { None })
 }
 
 /// Returns the node's STATUS, if it is running on this data directory.

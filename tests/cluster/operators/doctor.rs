@@ -2,6 +2,7 @@
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, STEADY};
+use rustix::process::Signal;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
@@ -131,4 +132,21 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
         &run_doctor(node),
         &["[-] settings: --election-timeout 1s must be at least twice --heartbeat-interval"],
     );
+}
+
+#[test]
+fn a_paused_node_is_not_another_process_and_a_dead_one_excuses_none() {
+    let mut cluster = Cluster::single(&[]);
+    let node = &mut cluster.nodes[0];
+    node.wait_ready();
+    node.signal(Signal::STOP);
+    let said = run_doctor(node);
+    assert_says(&said, &[&format!("[!] ports: process {} runs on this node's data", node.pid().as_raw_nonzero())]);
+    assert!(!said.contains("another process"), "{said}");
+
+    node.kill();
+    // The id in the lock file now belongs to the process that takes the port.
+    std::fs::write(node.data.join("lock"), std::process::id().to_string()).expect("the directory is writable");
+    let _taken = TcpListener::bind(&node.client_address).expect("the port is free");
+    assert_says(&run_doctor(node), &["[-] ports: another process listens on "]);
 }
