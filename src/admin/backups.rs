@@ -5,6 +5,7 @@ use crate::service::cluster::archivers;
 use crate::service::cluster::clock::{AGE_MAX_MS, PublishedTime};
 use crate::storage::files::reserved::LAST_BACKUP;
 use crate::storage::index::store::Store;
+use crate::storage::index::value_pages::ValuePages;
 use serde_json::{Value, json};
 
 /// The backups in a node's applied state. Times are Unix times in milliseconds, or 0 without a record.
@@ -17,9 +18,13 @@ pub(super) struct KnownBackups {
 }
 
 impl KnownBackups {
-    /// Locks the index. Returns `None` if the node has no usable state, or the record is corrupt.
+    /// Locks the index. Returns `None` if the node has no usable state, or the record is corrupt. STATUS must answer
+    /// while the disk hangs, so it also returns `None` if a record is not in the page cache; see [`keep_cached`].
     pub(super) fn read(store: &Store, cluster: u128, time: &PublishedTime) -> Option<KnownBackups> {
         let is_current = time.age()? <= AGE_MAX_MS;
+        if cold_records(store).next().is_some() {
+            return None;
+        }
         let archived_ms = archivers::list(store, cluster).iter().map(|(_, archive)| archive.unix_ms).max().unwrap_or(0);
         Some(KnownBackups { began_ms: last_backup_ms(store)?, archived_ms, is_current })
     }
@@ -51,6 +56,19 @@ impl KnownBackups {
         }
         Some(parts.join("; "))
     }
+}
+
+/// Has the disk bring the records into the page cache, as after a start or a merge.
+pub(crate) fn keep_cached(store: &Store) {
+    for pages in cold_records(store) {
+        pages.start_read();
+    }
+}
+
+fn cold_records(store: &Store) -> impl Iterator<Item = ValuePages> {
+    let last = store.lookup(LAST_BACKUP).map(|located| ValuePages::of(LAST_BACKUP, &located));
+    let archives = archivers::records(store).into_iter().map(|(key, located)| ValuePages::of(&key, &located));
+    archives.chain(last).filter(|pages| !pages.are_cached())
 }
 
 /// Rounds down to the largest unit that fits twice.

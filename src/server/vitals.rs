@@ -5,6 +5,7 @@
 //!
 //! The memory has a thread of its own (`memory_monitor.rs`), which a hanging file system cannot stop.
 
+use crate::admin::backups;
 use crate::admin::health::own_health;
 use crate::admin::links::linked_members;
 use crate::admin::node_stats::StatsBoard;
@@ -90,6 +91,9 @@ impl Vitals {
             self.board.record_second();
             self.status.record_leader_progress();
             self.status.advance_trends(&problems);
+            if let Some(member) = self.status.member.get() {
+                backups::keep_cached(&member.store);
+            }
             self.publish_eviction();
             self.publish_connected_archiver();
             next = (next + INTERVAL).max(Instant::now());

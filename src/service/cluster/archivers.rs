@@ -5,6 +5,7 @@
 
 use crate::replica::surroundings::PublishedSurroundings;
 use crate::storage::files::reserved::ARCHIVERS;
+use crate::storage::index::state::Located;
 use crate::storage::index::store::{Store, prefix_end};
 use byteorder::{ByteOrder, LE};
 use std::collections::BTreeMap;
@@ -41,13 +42,16 @@ pub(crate) fn key_of(id: u64, user: &str) -> Vec<u8> {
     [ARCHIVERS, &id.to_le_bytes(), user.as_bytes()].concat()
 }
 
-/// Returns the archivers of this cluster, with their users. A corrupt record counts as absent.
-pub(crate) fn list(store: &Store, cluster: u128) -> Vec<(String, ArchivePosition)> {
+/// Returns the keys and the locations that [`list`] reads.
+pub(crate) fn records(store: &Store) -> Vec<(Vec<u8>, Located)> {
     let index = store.index();
     let ranks = index.rank(ARCHIVERS)..index.rank(&prefix_end(ARCHIVERS).unwrap_or_default());
-    let records: Vec<_> = index.range(ranks).map(|entry| (entry.key().to_vec(), entry.pin())).collect();
-    drop(index);
-    let read = records.into_iter().filter_map(|(key, located)| {
+    index.range(ranks).map(|entry| (entry.key().to_vec(), entry.pin())).collect()
+}
+
+/// Returns the archivers of this cluster, with their users. A corrupt record counts as absent.
+pub(crate) fn list(store: &Store, cluster: u128) -> Vec<(String, ArchivePosition)> {
+    let read = records(store).into_iter().filter_map(|(key, located)| {
         let mut value = Vec::new();
         store.read(&key, &located, &mut value).ok()?;
         Some((String::from_utf8_lossy(key.get(ARCHIVERS.len() + 8..)?).into_owned(), ArchivePosition::decode(&value)?))

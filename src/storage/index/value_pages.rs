@@ -71,7 +71,7 @@ impl ValuePages {
         (self.segment.id(), self.ranges.last().map_or(0, |(offset, length)| offset + *length as u64))
     }
 
-    fn are_cached(&self) -> bool {
+    pub(crate) fn are_cached(&self) -> bool {
         self.ranges.iter().all(|(offset, length)| self.segment.is_cached(*offset, *length))
     }
 
