@@ -289,8 +289,9 @@ impl FrameHandler for InboundReader<'_> {
             FrameKind::Label => {
                 let entry = fields.u64()?;
                 let label = ClientLabel { address: fields.text(CHUNK_BYTES)?, name: fields.text(CHUNK_BYTES)? };
+                // In this order, a command that ends between the two calls gets the label too.
+                slow::name_client(entry, label.clone());
                 node.shared.slow_commands.name_client(entry, &label);
-                slow::name_client(entry, label);
             }
             FrameKind::Sync => {
                 let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);

@@ -53,6 +53,11 @@ pub(crate) fn name_client(label_request: u64, client: ClientLabel) {
     SLOW.name_client(label_request, client);
 }
 
+/// Returns the label that [`name_client`] has recently got.
+pub(crate) fn forwarded_label(label_request: u64) -> Option<ClientLabel> {
+    SLOW.recent.lock().label(label_request)
+}
+
 /// Records the timings of entries that have been applied. Must be called in log order.
 pub fn applied(round: WriteTimings) {
     let took = round.applied.saturating_duration_since(round.logged);
@@ -195,6 +200,12 @@ struct RecentEntries {
     labels: VecDeque<(u64, ClientLabel)>,
 }
 
+impl RecentEntries {
+    fn label(&self, label_request: u64) -> Option<ClientLabel> {
+        self.labels.iter().find(|(asked, _)| *asked == label_request).map(|(_, label)| label.clone())
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct SlowEntry {
     /// See [`next_id`].
@@ -247,8 +258,7 @@ impl SlowLog {
         let id = next_id();
         let (label_request, local) = client.map_or((id, ClientLabel::default()), |client| client.identify(id));
         let mut recent = self.recent.lock();
-        let forwarded = recent.labels.iter().find(|(asked, _)| *asked == label_request);
-        let client = forwarded.map_or(local, |(_, label)| label.clone());
+        let client = recent.label(label_request).unwrap_or(local);
         let round = request.version.and_then(|version| {
             let at = recent.rounds.partition_point(|round| round.last < version);
             recent.rounds.get(at).filter(|round| round.last - round.count < version).copied()

@@ -48,7 +48,7 @@ impl SlowCommands {
         let request = client.ask_for_label(id);
         let label = match recent.iter().find(|(earlier, _)| *earlier == request) {
             Some((_, of_same_batch)) => of_same_batch.client.clone(),
-            None => client.label.lock().clone(),
+            None => slow::forwarded_label(request).unwrap_or_else(|| client.label.lock().clone()),
         };
         recent.truncate(KEPT_MAX - 1);
         recent.push_front((request, SlowCommand { id, at: SystemTime::now(), took, args, client: label }));
