@@ -14,23 +14,14 @@ pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A partial snapshot is kept for this long, plus the time that its transfer has worked.
 const PARTIAL_SNAPSHOT_TTL: Duration = RETRY_TIMEOUT.saturating_mul(2);
 
-/// Returns why the sender of the snapshot up to the index `last` must stop. `may_resume` says that the receiver has
-/// begun, and lets transfers outlast their term.
-pub(crate) fn reason_to_stop(
-    sender: &PublishedPosition,
-    to: NodeId,
-    term: u64,
-    last: u64,
-    may_resume: bool,
-) -> Option<String> {
+/// Returns why a sender must stop. `may_resume` says that the receiver has begun, and lets transfers outlast their term.
+pub(crate) fn reason_to_stop(sender: &PublishedPosition, to: NodeId, term: u64, may_resume: bool) -> Option<String> {
     let position = sender.latest();
     if position.members.as_ref().is_some_and(|entry| entry.membership.member(to).is_none()) {
         return Some("it is no longer a member".to_owned());
     }
     if position.term == term {
-        // The receiver would need another snapshot at once. In a later term, the new leader's log counts instead.
-        let is_outrun = position.first > last + 1;
-        return is_outrun.then(|| "the log after it did not fit on this node; reduce the writes".to_owned());
+        return None;
     }
     let cause = if !may_resume {
         format!("it is term {}", position.term)

@@ -127,7 +127,8 @@ impl MemberLog {
     pub(super) fn begin_refill(&mut self, last: u64, snapshot_bytes: u64, now: u64) {
         let refill =
             Refill { last, snapshot_bytes, backlog_bytes: 0, has_begun: false, is_delivered: false, offered_at: now };
-        *self = MemberLog { refill: Some(refill), progress_at: now, room: self.room, ..MemberLog::default() };
+        let MemberLog { room, awaited_since, .. } = *self;
+        *self = MemberLog { refill: Some(refill), progress_at: now, room, awaited_since, ..MemberLog::default() };
     }
 
     pub(super) fn note_transfer(&mut self, now: u64) {
@@ -146,6 +147,11 @@ impl MemberLog {
     /// Called when the member has been unreachable, as it may have been for the sender of an interrupted transfer.
     pub(super) fn restart_wait(&mut self, now: u64) {
         self.awaited_since = now;
+    }
+
+    /// Returns how long the member has been reachable, without any progress of a transfer.
+    pub(super) fn awaited_ms(&self, now: u64) -> u64 {
+        now.saturating_sub(self.awaited_since)
     }
 
     /// A member that keeps up has moved on since its report, to an unknown entry of this log, which begins at `first`.
@@ -198,6 +204,8 @@ pub(super) struct LogRelease {
     pub(super) through: u64,
     /// The follower has room for a snapshot of so many bytes of files.
     pub(super) file_bytes_max: u64,
+    /// How long the follower had been reachable without taking an entry.
+    pub(super) stalled_ms: u64,
     pub(super) until: u64,
 }
 
@@ -206,6 +214,7 @@ pub(super) struct Retention {
     /// Whether `--retain-log-bytes` is set.
     pub(super) is_fixed: bool,
     pub(super) release: Option<LogRelease>,
+    pub(super) next_release_at: u64,
     pub(super) members: BTreeMap<NodeId, MemberLog>,
 }
 

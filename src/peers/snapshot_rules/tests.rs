@@ -35,19 +35,11 @@ fn a_partial_snapshot_stays_only_while_it_can_be_of_use() {
 #[test]
 fn a_deposed_sender_stops_if_it_is_forked_or_full() {
     let sender = PublishedPosition::default();
-    let stops = |term, may_resume| reason_to_stop(&sender, NodeId(3), term, LAST.index, may_resume).is_some();
+    let stops = |term, may_resume| reason_to_stop(&sender, NodeId(3), term, may_resume).is_some();
     sender.publish(Arc::new(Position { term: 3, no_room: Some("full".into()), ..Position::default() }));
     assert_eq!([stops(3, false), stops(2, true)], [false, true]);
     sender.publish(Arc::new(Position { term: 3, ..Position::default() }));
     assert_eq!([stops(2, true), stops(2, false)], [false, true]);
     sender.publish_fork(Some(Fork { committed: LAST, from_leader: LAST }));
     assert!(stops(2, true));
-}
-
-#[test]
-fn a_leader_stops_a_snapshot_that_its_log_does_not_continue() {
-    let sender = PublishedPosition::default();
-    sender.publish(Arc::new(Position { term: 3, first: 10, ..Position::default() }));
-    let stops = |term, last| reason_to_stop(&sender, NodeId(3), term, last, true).is_some();
-    assert_eq!([stops(3, 9), stops(3, 8), stops(2, 8)], [false, true, false]);
 }

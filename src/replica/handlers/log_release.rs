@@ -14,13 +14,20 @@ use crate::replica::retention::{LogRelease, RESTART_MS};
 
 /// The rate of a snapshot under writes. A follower gets as long to recover by itself as its snapshot would take.
 const SNAPSHOT_BYTES_PER_MS: u64 = (64 << 20) / 1_000;
+const RELEASE_PAUSE_MS_MAX: u64 = 3_600_000;
 
 impl<C: Clone> Replica<C> {
-    /// Begins or ends a release. Each release may seal a segment, so the next one waits for a while.
-    pub(super) fn update_log_release(&mut self) {
-        if !self.node.is_leader() || self.retention.release.is_none_or(|release| self.now >= release.until) {
+    /// Begins or ends a release. The fit is only an estimate, so releases that do not help become rare.
+    pub(in crate::replica) fn update_log_release(&mut self) {
+        self.retention.release.take_if(|release| !self.node.is_leader() || self.now >= release.until);
+        // A full leader would keep no log after its snapshot.
+        let may_begin = self.now >= self.retention.next_release_at && !self.preparing.is_disk_full();
+        if self.retention.release.is_none() && may_begin {
             let releases = self.retention.members.keys().filter_map(|peer| self.release_for(*peer));
-            self.retention.release = releases.max_by_key(|release| release.through);
+            if let Some(release) = releases.max_by_key(|release| release.through) {
+                self.retention.next_release_at = self.now + release.stalled_ms.min(RELEASE_PAUSE_MS_MAX);
+                self.retention.release = Some(release);
+            }
         }
         if self.log.hinted() < self.last_released() && self.log.prepared() > 0 {
             self.seal_early();
@@ -32,10 +39,13 @@ impl<C: Clone> Replica<C> {
         let member = self.retention.members.get(&peer)?;
         let store = self.applier.store();
         let next = contact.matched + 1;
-        let has_waited = u64::from(contact.still) >= RESTART_MS + store.live_bytes() / SNAPSHOT_BYTES_PER_MS;
+        let stalled_ms = u64::from(contact.still).min(member.awaited_ms(self.now));
+        let patience_ms = RESTART_MS + store.live_bytes() / SNAPSHOT_BYTES_PER_MS;
+        // A segment leaves the log only when all its entries are committed.
+        let last_needed = self.log.end_of_segment_with(next).filter(|_| self.node.is_commit_overdue()).unwrap_or(next);
         let is_pinned = self.snapshots.transfers.get(&peer).is_some_and(|transfer| transfer.pin.strong_count() > 0);
         let is_receiving = is_pinned || self.awaits_earlier_transfer(peer);
-        if !has_waited || !self.hears(peer) || is_receiving || next > self.applier.applied() {
+        if stalled_ms < patience_ms || !self.hears(peer) || is_receiving || last_needed > self.applier.applied() {
             return None;
         }
         // Every log has an active and a prepared segment. The index stands in for the hints.
@@ -46,12 +56,23 @@ impl<C: Clone> Replica<C> {
         let is_too_large = self.maintenance.disk_bytes > file_bytes_max;
         let is_stuck = if next < self.log.first() { is_too_large } else { self.node.is_peer_full(peer) };
         let through = if is_too_large { self.applier.applied() } else { next };
-        (can_fit && is_stuck).then_some(LogRelease { through, file_bytes_max, until: self.now + RESTART_MS })
+        (can_fit && is_stuck).then_some(LogRelease {
+            through,
+            file_bytes_max,
+            stalled_ms,
+            until: self.now + patience_ms,
+        })
     }
 
     /// Returns the last released entry that is still in the log, or 0. Only whole segments leave the log.
     pub(super) fn last_released(&self) -> u64 {
         self.retention.release.and_then(|release| self.log.end_of_segment_with(release.through)).unwrap_or(0)
+    }
+
+    /// Like [`Replica::last_released`], but only once a working archiver has had the time to read that log.
+    pub(super) fn last_released_by_archiver(&self) -> u64 {
+        let is_late = self.retention.release.is_some_and(|release| self.now + RESTART_MS / 2 >= release.until);
+        if is_late { self.last_released() } else { 0 }
     }
 
     /// Whether any gain is worth a merge, because the snapshot is too large for a follower.

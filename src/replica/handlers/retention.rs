@@ -56,12 +56,12 @@ impl<C: Clone> Replica<C> {
     /// No retirement may be running.
     pub(super) fn needed_log(&mut self) -> NeededLog {
         self.update_member_logs();
-        let mut first = self.needed_by_archiver().unwrap_or(u64::MAX);
+        let mut first = self.needed_by_archiver().unwrap_or(u64::MAX).max(self.last_released_by_archiver() + 1);
         let mut first_in_memory = self.first_affordable(1);
         for (peer, member) in &self.retention.members {
             let for_refill = self.needed_for_refill(*peer, member);
             let released = if self.is_follower_stalled(*peer) { self.last_released() } else { 0 };
-            let for_appends = [self.needed_by_follower(*peer), self.needed_by_lagging(*peer, member)];
+            let for_appends = [self.needed_by_follower(*peer), self.needed_by_lagging(member)];
             let for_appends = for_appends.into_iter().flatten().map(|next| next.max(released + 1));
             first = for_appends.chain(for_refill).fold(first, u64::min);
             first_in_memory = first_in_memory.min(for_refill.unwrap_or(u64::MAX));
@@ -121,12 +121,8 @@ impl<C: Clone> Replica<C> {
         (can_catch_up && is_short && (!is_crowded || is_recent)).then_some(next)
     }
 
-    fn needed_by_lagging(&self, peer: NodeId, member: &MemberLog) -> Option<u64> {
-        if member.keeps_up() && !self.node.is_leader() {
-            return None;
-        }
-        // A full follower of 0.4.0 causes no release, so it gets only the log that a leader of 0.4.0 would keep.
-        if member.room.is_none() && self.node.is_peer_full(peer) && self.is_follower_stalled(peer) {
+    fn needed_by_lagging(&self, member: &MemberLog) -> Option<u64> {
+        if (member.keeps_up() && !self.node.is_leader()) || self.has_blocked_follower() {
             return None;
         }
         let next = member.next_entry(self.log.first())?;
@@ -184,6 +180,16 @@ impl<C: Clone> Replica<C> {
             && self.log_bytes_without_history(next) <= bytes_max.min(disk.free)
             && self.space().has_disk_to_spare(disk.size, self.maintenance.disk_bytes, self.log.unhinted().bytes)
             && self.log.has_files_to_spare()
+    }
+
+    /// Whether a follower has long lacked the space for its next entry, and may have the space for a snapshot. Raft
+    /// offers none while this log has the entry.
+    fn has_blocked_follower(&self) -> bool {
+        self.retention.members.iter().any(|(peer, member)| {
+            let is_stuck = self.node.is_peer_full(*peer) && self.is_follower_stalled(*peer) && self.hears(*peer);
+            let may_fit = member.room.is_none_or(|room| room > self.data_bytes() + self.log.usual_bytes());
+            is_stuck && may_fit && member.next_entry(self.log.first()).is_some()
+        })
     }
 
     /// Whether this node leads, and `peer` has accepted no entry for longer than a restart takes.

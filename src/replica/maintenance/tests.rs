@@ -421,6 +421,25 @@ fn a_full_follower_gets_a_snapshot_without_the_garbage_that_would_not_fit() {
 }
 
 #[test]
+fn releases_that_do_not_help_become_rare() {
+    let (mut leading, _) = with_full_follower();
+    leading.third_has_room(Some(leading.node.replica.data_bytes() + (7 << 20)));
+    let mut ends = Vec::new();
+    for _ in 0..420 {
+        // These files never shrink.
+        leading.node.replica.maintenance.disk_bytes = u64::MAX;
+        leading.node.replica.update_log_release();
+        ends.extend(leading.node.replica.retention.release.map(|release| release.until));
+        leading.pass(1_000);
+        if leading.sending.as_mut().and_then(Vec::pop).is_some() {
+            leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+        }
+    }
+    ends.dedup();
+    assert_eq!(ends.len(), 3, "after one, two and four minutes: {ends:?}");
+}
+
+#[test]
 fn a_full_follower_of_an_old_release_gets_neither_early_offers_nor_extra_log() {
     let (mut leading, missed) = with_full_follower();
     leading.node.replica.limits.retain_log_bytes = 4 * RETAINED;

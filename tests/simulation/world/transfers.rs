@@ -343,9 +343,7 @@ impl World {
 
     fn must_stop(&self, number: usize) -> bool {
         let SnapshotTransfer { from, to, term, may_resume, .. } = self.transfers[number];
-        let Some(snapshot) = &self.transfers[number].snapshot else { return true };
-        let position = &self.members[from].running().position;
-        reason_to_stop(position, number_of(to), term, snapshot.last.index, may_resume).is_some()
+        reason_to_stop(&self.members[from].running().position, number_of(to), term, may_resume).is_some()
     }
 
     fn cannot_read(&mut self, number: usize, error: &Error) {
