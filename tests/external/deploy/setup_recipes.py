@@ -36,8 +36,8 @@ def repeat_setup(machine: Machine) -> None:
     for command in commands:
         machine.run(command)
     machine.run("echo 'browse = true' >> /etc/apexkv/apexkv.toml")
-    commands.append(recipe_line("backup.md", "--secret-to"))
-    (machine.folder / "archive.secret").write_text("the secret for an earlier cluster")
+    commands.append(recipe_line("deploying.md", "user add archive"))
+    (machine.folder / "etc/apexkv/archive.secret").write_text("the secret for an earlier cluster")
     files = contents(machine.folder, "*.secret") | contents(machine.folder, "*.toml")
     for command in commands:
         machine.succeeds(command)
