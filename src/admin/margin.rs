@@ -3,6 +3,10 @@
 //!
 //! The voters that count are the largest set of healthy voters that are all linked with each other. Whichever voters
 //! fail, the rest of that set can elect a leader and commit, as long as the rest is a majority.
+//!
+//! A healthy voter is ready, is in the current term, trails the leader by at most a few seconds, and has a disk that
+//! responds and has room for its next log segment. A hung disk shows only after the next write. A voter in its headroom
+//! still counts. No voter counts during an election, or while a change of the voters is uncommitted.
 
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::{NodeId, quorum};

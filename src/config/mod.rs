@@ -190,6 +190,8 @@ pub struct Flags {
     ///
     /// A write that takes longer gets UNKNOWN. Set this flag below the timeout of a library that resends writes, if you
     /// prefer an error to a write that takes effect twice.
+    ///
+    /// If you set this flag, requests at a node that is cut off also wait this long before NOLEADER.
     #[arg(
         long,
         value_name = "DURATION",

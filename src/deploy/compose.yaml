@@ -106,3 +106,19 @@ volumes:
   n1:
   n2:
   n3:
+
+# A node that has lost its volume rejoins by itself after 30 s. If all three have lost theirs, they stay unhealthy
+# instead of serving an empty store: their `--founded-file`, in the volume `certs`, says that a cluster has existed.
+#
+# Take backups with `docker compose exec -T n1 apexkv-client backup - > kv-$(date +%s).backup`. These commands restore
+# one. They refuse a volume that has data, so to go back in time, run them in a new project.
+#
+#   now=$(date -u +%FT%TZ)
+#   docker compose stop &&
+#     docker compose run --rm -T n1 restore - --now $now < FILE &&
+#     docker compose run --rm -T n2 restore - --now $now < FILE &&
+#     docker compose run --rm -T n3 restore - --now $now < FILE &&
+#     docker compose up --wait
+#
+# If one node still has its data, back it up first (see docs/backup.md), and then remove its volume. To delete all data
+# and the CA, run `docker compose down --volumes`.

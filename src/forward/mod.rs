@@ -23,6 +23,14 @@
 //! | `call` | both ends of a single call, for protocols whose threads never wait |
 //! | `read_point` | both ends of the request that lets a follower answer reads itself |
 //! | `forwarder` | all links of a node, and the route to the leader |
+//!
+//! Followers answer most reads. The leader still gets:
+//!
+//! * writes, scripts, transactions, and the reads in a pipeline with one of these;
+//! * `SCAN`, `KEYS`, `TTL`, `XINFO`, `XPENDING` and their like, and Redis replies above 64 KiB;
+//! * reads of hashes whose fields have TTLs;
+//! * all reads of native clients;
+//! * the reads that arrive at a node that lags by more than 20 ms.
 
 pub(crate) mod batch;
 pub(crate) mod call;

@@ -1,4 +1,10 @@
 //! Whether a forwarded request without a reply may be sent again. Batches, calls and the simulator all ask here.
+//!
+//! Apart from a timeout, the outcome stays unknown if:
+//!
+//! * the client's own node dies, restarts, is cut off, has a full disk, or has not caught up since it joined;
+//! * a failover loses a reply of over 1 MiB, or of over 64 bytes while the disks are full;
+//! * a failover loses an etcd reply whose revision has left the history.
 
 use crate::dispatch::request::Request;
 use crate::forward::outcomes::Fate;

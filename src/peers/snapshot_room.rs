@@ -7,6 +7,9 @@
 //!
 //! * The sender has read the whole snapshot, so a leader with corrupt files makes no node drop anything.
 //! * Quarantined files may reach beyond the snapshot. They go only while a majority of the voters has all their entries.
+//!
+//! A node that has dropped its files is like a new member until the transfer ends. It is unready, has no data for stale
+//! reads or `apexkv dump`, and knows neither the users nor the feature level.
 
 use crate::raft::{EntryId, NodeId, quorum};
 use crate::replica::event::DataStatus;

@@ -10,6 +10,10 @@
 //! 4. this node's clock.
 //!
 //! Each time here is an offset: Unix time minus this node's monotonic clock, in milliseconds.
+//!
+//! Without an agreed time, a minority of wrong clocks moves the cluster time by at most a second, unless the leader's
+//! machine was paused with all its clocks. A restart of all nodes loses the carried time. If the earliest clock is
+//! slow, dates are then reached late, and the jobs delivered meanwhile later seem idle for too long.
 
 use crate::raft::quorum;
 

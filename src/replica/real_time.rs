@@ -13,6 +13,13 @@
 //! An outage is skipped only before the leader serves, because keys of its own term would expire early. From then on,
 //! `epoch` follows the agreed time, so setting the clocks expires nothing. A clock record with both numbers precedes
 //! each deadline that was computed from them.
+//!
+//! After a restart of all nodes, the new leader measures the outage by the clocks of a majority that agree within 500
+//! ms. The leader subtracts a second, so keys expire late by up to a second for each restart of all nodes.
+//!
+//! Redis's TTLs pause if no majority agreed when the outage began, if none agrees within 2 s of its end, or if the
+//! outage seems longer than `--ttl-outage-max` (7 days). The leader then reports the problem `paused_ttls` for 15
+//! minutes. With `--ttl-outage-max 0`, they always pause.
 
 use crate::replica::agreed_time::MARGIN_MS;
 

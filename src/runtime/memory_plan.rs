@@ -9,6 +9,23 @@
 //! | *usable* memory | the physical memory, `ulimit -d`, `ulimit -v` | all others |
 //!
 //! The number of connections starts from the physical memory without `memory.high`.
+//!
+//! New keys leave a margin for clients and replication: 64 MiB of 256 MiB, 160 MiB of 1 GiB, and at most 512 MiB. If
+//! you set `--max-index-bytes`, keys may take 3/8 of that margin. A change above an eighth of the memory widens the
+//! margin by the excess, until the node restarts without that record.
+//!
+//! A `ulimit` also counts unused stacks and freed parts of the heap, so an idle connection takes 292 KiB. A script may
+//! then take only half of the free memory.
+//!
+//! These budgets apply even while memory is free:
+//!
+//! | use | share of the memory |
+//! |---|---|
+//! | the index (`--max-index-bytes`) | 60 % |
+//! | one large command (`--command-memory`) | 1/8, at least 384 MiB |
+//! | all requests and replies | 1/4, at most 1 GiB |
+//! | watches | 128 MiB, or less below 4 GiB |
+//! | unread messages | 128 MiB, or less below 4 GiB |
 
 use crate::runtime::threads::CONNECTION_STACK;
 

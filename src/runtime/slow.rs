@@ -3,6 +3,14 @@
 //!
 //! A fast request costs one comparison when its reply is sent. The Raft thread records when writes pass each stage,
 //! once for all writes of one iteration of its loop ([`WriteTimings`]).
+//!
+//! | stage | the request waited for |
+//! |---|---|
+//! | inbox | the leader's Raft thread |
+//! | own disk | the leader's fsync |
+//! | majority | the network and the followers' disks |
+//! | apply | earlier writes |
+//! | answer | the thread that replies |
 
 use crate::runtime::log_output::escaped;
 use crate::runtime::notices::Throttle;

@@ -1,6 +1,6 @@
 //! Judges the errors and closes that the clients of `apexkv proxy` have seen. No I/O.
 //!
-//! A close is excused only if the proxy has logged a reason that `docs/proxy.md` lists, and the run confirms that
+//! A close is excused only if the proxy has logged one of its known reasons, and the run confirms that
 //! reason. The load cannot cause the other listed reasons, such as a revoked login.
 
 use std::collections::{BTreeMap, BTreeSet};

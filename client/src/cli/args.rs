@@ -59,6 +59,8 @@ pub(crate) enum Command {
     /// Smoke-test the cluster: SET, GET, compare and DEL a new key
     Check,
     /// Store a value; prints its version, except with --keep-ttl
+    ///
+    /// Removes the key's TTL, unless you give --ttl or --keep-ttl. `incr` and `append` keep the TTL.
     #[command(alias = "put")]
     Set(SetArguments),
     /// Print the value of a key of any type
@@ -69,6 +71,8 @@ pub(crate) enum Command {
         /// The key
         key: OsString,
         /// Read a string from any node and accept data at most this old; works without a leader
+        ///
+        /// At a leader that is cut off, the value may be two election timeouts older.
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         max_age: Option<Duration>,
     },
@@ -156,6 +160,8 @@ pub(crate) enum Command {
         value: OsString,
     },
     /// List keys in byte order: KEY, TAB, VERSION, TAB, VALUE per line, escaped with backslashes
+    ///
+    /// The list is consistent only within each page of 1,000 keys.
     Scan(ScanArguments),
     /// Print the number of keys
     Count {
@@ -193,6 +199,11 @@ pub(crate) enum Command {
     /// COMMAND keeps running meanwhile. Its exit code is passed on.
     Register(RegisterArguments),
     /// Grant, renew and revoke leases; `set --lease` attaches a key to one
+    ///
+    /// A lease deletes its keys unless it is renewed in time. `lock`, `elect` and `register` manage one for you.
+    ///
+    /// `incr`, `append`, `set --keep-ttl` and Redis's `COPY` and `RENAME` keep a key attached to its lease. A plain
+    /// `set` and `expire` detach it.
     #[command(subcommand)]
     Lease(LeaseCommand),
     /// Show the status of every node; one endpoint is enough
@@ -212,12 +223,21 @@ pub(crate) enum Command {
     ///
     /// Raises the cluster's feature level to the highest that all members support. Level 4 adds functions, TTLs of hash
     /// fields and eviction. A new cluster does not need this command. Safe to repeat.
+    ///
+    /// One command may change 4,000 keys and 4 MiB at level 1, and 65,000 keys and 16 MiB at level 2. Below level 3,
+    /// stream commands handle fewer entries at once, and an etcd token is as sensitive as its user's secret. A leader
+    /// of 0.2.0 or 0.1.0 ignores `flush-requires-admin`.
     Upgrade,
     /// Show whether read leases are on, or turn them on or off for the whole cluster
     ///
     /// With a read lease, the leader answers reads without asking the other nodes. Reads then depend on clocks, and a
     /// failover after a crash takes about the promise time. Read leases are off by default, and unrelated to the leases
     /// of keys.
+    ///
+    /// Voters promise to elect nobody else for `on --promise`, from 30ms to 10s, which should be at least two round
+    /// trips. Reads stay linearizable while clock rates differ by at most 10 %. Leave read leases off where a
+    /// hypervisor may stop a clock, as for a snapshot or a live migration: the leader could then serve stale reads for
+    /// the promised time.
     ReadLeases {
         #[command(subcommand)]
         switch: Option<ReadLeaseSwitch>,
@@ -245,6 +265,8 @@ pub(crate) enum Command {
     /// Measure the round-trip time to the first endpoint that responds
     Ping,
     /// Run commands interactively, with history and completion, or read a script from standard input
+    ///
+    /// A script goes on after a failure, and exits with the last failure's code.
     Shell,
     /// Write the man pages, for example: apexkv-client man /usr/local/share/man/man1
     Man {
@@ -273,6 +295,9 @@ pub(crate) enum Command {
     /// With --follow, FILE is a directory that gets full backups and every change between them, so that `apexkv restore`
     /// and `apexkv export` can go back to any second. The command waits out failovers and full disks, and continues
     /// where it stopped.
+    ///
+    /// A backup takes 30 bytes of the node's memory for each key that changes meanwhile. A continuous backup needs a
+    /// --base-every well above the time that a full backup takes.
     Backup(BackupArguments),
     /// Write keys of all types and databases to standard output as JSON lines, from one consistent state
     ///
@@ -280,6 +305,8 @@ pub(crate) enum Command {
     /// its lease. Versions, users and settings are only in a `backup`. A user who may not read all keys gets the
     /// readable keys, and a warning. The summary goes to standard error. An export cannot resume if its node fails, so
     /// check the exit code (set -o pipefail); `import` notices a missing end.
+    ///
+    /// An export fails once about a sixth of the keys have changed before it reaches them.
     Export(ExportArguments),
     /// Store the keys of an export, or copy those of a running Redis or etcd
     ///
@@ -291,6 +318,18 @@ pub(crate) enum Command {
     /// With --from, writes that the source gets meanwhile may be missing: stop its writers first. A key that cannot be
     /// copied is named and skipped, and the exit code is then 1. A key with an etcd lease gets the time left on it as a
     /// TTL.
+    ///
+    /// Valkey and Kvrocks work as sources too. The source's user needs +@read +@connection. Without +info the import
+    /// cannot notice writes and evictions, and without +eval_ro it reads more slowly. Functions are copied if an admin
+    /// imports without --prefix or --into-db. If a collection is skipped, an existing key with that name may be
+    /// deleted. If Redis evicts keys, raise its maxmemory by a few MiB. Import a Redis Cluster only while no slots
+    /// move.
+    ///
+    /// The commands for an RDB file or an AOF need a redis-server as new as the file. Repair a copy of a truncated AOF
+    /// with `redis-check-aof --fix`.
+    ///
+    /// TTLs count from the import. If a node hangs meanwhile, restart that node before applications write, or the node
+    /// may store some imported values again.
     Import(Box<ImportArguments>),
     /// Move a running Redis or etcd into the cluster, or back
     ///
@@ -305,6 +344,8 @@ pub(crate) enum Command {
     /// secret (see apexkv certs).
     User(UserArguments),
     /// Benchmark the leader; reports throughput and latency
+    ///
+    /// The keys stay afterwards, under `bench:`. For the latency that users would see, set --rate.
     Bench(BenchOptions),
 }
 
@@ -322,6 +363,9 @@ pub(crate) enum MemberCommand {
         learner: bool,
     },
     /// Remove a member; its data stays on its disk
+    ///
+    /// A live node first sends its clients away, for at most 20 s. If the removal is then refused, the node serves
+    /// again after 10 s.
     Remove {
         /// The member's --id, client address or number
         id: String,

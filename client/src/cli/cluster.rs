@@ -44,6 +44,10 @@ pub(crate) struct ConnectionOptions {
     pub(crate) timeout: Duration,
 
     /// Connect with TLS; the directory must contain the cluster's ca.pem
+    ///
+    /// If the directory also has user.pem and user.key, that certificate logs you in. In the container of a single
+    /// node, the client finds the CA and the root login through APEXKV_SETUP_DIR. --user replaces that login; --tls-dir
+    /// or --insecure turns both defaults off.
     #[arg(
         long = "tls-dir",
         env = "APEXKV_TLS_DIR",

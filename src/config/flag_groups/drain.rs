@@ -21,6 +21,10 @@ pub(crate) struct DrainFlags {
     ///
     /// redis-py, node-redis and ioredis then change connections without an error. They keep this address, so all Redis
     /// clients must be able to use it.
+    ///
+    /// An idle RQ worker may afterwards log timeouts, and start jobs up to a minute late: put socket_timeout=420 in its
+    /// URL, which outlasts RQ's wait of 405s. A busy node-redis client with a cache, or outside database 0, may fail
+    /// its commands in flight.
     #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_BALANCER")]
     pub(crate) advertise_balancer: Option<String>,
 }

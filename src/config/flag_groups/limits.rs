@@ -43,7 +43,8 @@ pub(crate) struct LimitFlags {
     /// CPU time that one command, transaction or script may take [default: 30s]
     ///
     /// A command that takes longer ends without effect. Plain reads and writes, and etcd calls, go on meanwhile. But
-    /// after the command has had a conflict, writes may wait for the command.
+    /// after the command has had a conflict, writes to its keys wait, and after a second conflict all writes wait. The
+    /// server's timeouts stand still meanwhile.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, env = "APEXKV_COMMAND_TIME", display_order = 29)]
     pub(crate) command_time: Option<Duration>,
     /// Memory that one command, transaction or script may take [default: 1/8 of the memory, at least 384MiB]

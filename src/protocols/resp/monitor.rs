@@ -1,4 +1,6 @@
 //! MONITOR: shows an admin the commands of this node's clients as they arrive.
+//!
+//! MONITOR omits the calls of scripts, and shows at most 64 arguments of 1 KiB.
 
 use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::Context;

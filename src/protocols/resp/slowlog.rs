@@ -2,6 +2,10 @@
 //!
 //! Requests that have waited for longer than `--slow` appear as `read` or `write`. A command that is retried after a
 //! conflict appears for each slow run.
+//!
+//! If the nodes are short of CPU time, a write that a follower has forwarded may appear without its client.
+//!
+//! `CONFIG SET slowlog-log-slower-than` changes one node, until the node restarts.
 
 use crate::commands::numbers::parse_integer;
 use crate::connection::protocol::Context;

@@ -12,6 +12,8 @@
 //! not fit even alone.
 //!
 //! Memory that stays in use after a grant has ended is measured, and the shares of `service/budgets` bound it.
+//!
+//! A request is refused at its timeout, or within two seconds if it does not fit even alone.
 
 pub(crate) mod account;
 pub(crate) mod audit;

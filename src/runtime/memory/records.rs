@@ -2,6 +2,8 @@
 //!
 //! A leader takes such a record only while every voter has room for its copies. From then on, keys and connections
 //! leave room to read the record, or it could never be merged or sent. That lasts until a start without the record.
+//!
+//! Every voter needs three times the size of such a record free. A single value of up to 16 MiB is exempt.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 

@@ -2,6 +2,17 @@
 //!
 //! A full disk must be able to merge any one file, so a file takes at most half of the reserve. The default reserve
 //! grows first, and only from ample space. It shrinks once the store has shrunk and the large files are gone.
+//!
+//! Above 1,024 segments, new data files grow with the store, and the reserve grows with them:
+//!
+//! | the node's files | a new data file | the reserve |
+//! |---:|---:|---:|
+//! | up to 64 GiB | 64 MiB | 128 MiB |
+//! | 256 GiB | 256 MiB | 512 MiB |
+//! | over 1 TiB | 2 GiB | 4 GiB |
+//!
+//! The reserve grows only while eight times its new size is free. If you set `--reserve-bytes`, files grow to at most
+//! half of that. Without `--segment-bytes`, the segments of a log above 1,024 segments grow likewise, up to 1 GiB.
 
 use crate::storage::Options;
 use crate::storage::files::segment::LENGTH_MAX;

@@ -5,6 +5,10 @@
 //! reader finds each piece of its version in the keydir or in its list, however late it reads, and a replaced piece is
 //! freed with the last reader of an earlier head. The history is such a reader. It relies on an entry changing its
 //! heads before their elements.
+//!
+//! `APPEND`, `SETRANGE`, `SETBIT` and `BITFIELD` cut a string above 16 KiB into *pieces* of 4 KiB. Later changes write
+//! only the pieces that they touch. Each piece takes the memory of a key. If eviction is off and the index is half
+//! full, further strings stay whole.
 
 use std::collections::BTreeMap;
 use std::fmt;

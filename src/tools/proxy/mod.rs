@@ -7,6 +7,13 @@
 //! | `view`, `status_links` | who leads; the threads that find out |
 //! | `link`, `byte_queue` | sockets to nodes; buffers |
 //! | `shared`, `admin` | the state of the process; health checks and metrics |
+//!
+//! `docs/proxy.md` lists the main limits. A failover also shows in these ways:
+//!
+//! * A function that changes only its library's local variables may run again.
+//! * `PUBLISH` does not count a subscriber that has yet to resume, although that subscriber gets the message. With
+//!   `pubsub-replication no`, it may get `UNKNOWN`.
+//! * An idle connection appears in the leader's `CLIENT LIST` only with its next command.
 
 mod admin;
 mod byte_queue;

@@ -38,7 +38,7 @@ class Limit:
     message: str = ""
 
 
-# docs/without-proxy.md lists each of these. Subscribers and blocked workers get no MOVING, so they notice the close.
+# docs/without-proxy.md or --help lists each. Subscribers and blocked workers get no MOVING, so they notice the close.
 KNOWN_LIMITS = {
     # When it reconnects, a worker requeues the jobs that it has started but not yet acknowledged.
     "celery": Limit({"logged errors", "repeated"}, "Connection to broker lost|worker_cancel_long_running_tasks_on_connection_loss"),

@@ -6,6 +6,8 @@
 //!
 //! A server with a marker has an incomplete copy, so no move takes those keys from it. The refusal says how to delete
 //! the marker of an abandoned move.
+//!
+//! The marker is the key `PREFIX\0apexkv-move`. Deleting that key ends the move, and so does starting a second tool.
 
 use super::scope::{ALL_DATABASES, Scope};
 use super::side::Side;

@@ -1,4 +1,7 @@
 //! Gives the target the source's leases, with their ids and full TTLs, and keeps them alive until the cut-over.
+//!
+//! In the cluster, such a lease has no owner. Renewing it needs `write` on one of its keys, and revoking it needs
+//! `write` on all its keys. For a lease without keys, `write` on any prefix is enough.
 
 use super::link::{Link, TIME_TO_LIVE};
 use super::writer::{NO_LEASE, Writer};

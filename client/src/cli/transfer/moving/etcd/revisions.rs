@@ -1,5 +1,8 @@
 //! Raises the target's revision above the source's. Otherwise fencing tokens would fall, and a watch that resumes at the
 //! target would stay silent.
+//!
+//! If the gap would take over ten minutes, the tool copies nothing, and prints how a restore closes the gap. That is
+//! always so on the way back from a cluster that was restored from a backup.
 
 use super::link::Link;
 use super::writer::Writer;

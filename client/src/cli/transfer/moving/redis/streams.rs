@@ -1,5 +1,8 @@
 //! Replaces the groups and counters of streams. Redis announces neither XREADGROUP, XACK, XCLAIM and XSETID, nor any
 //! change of a group.
+//!
+//! The move warns of two kinds of pending entries. It leaves out those that were deleted from their stream, and gives
+//! those that `XNACK` has released to a consumer with an empty name.
 
 use super::link::Link;
 use super::writer::Writer;
