@@ -8,7 +8,7 @@
 //!
 //! * The disk is 70 % full. While 2 GiB are free, the files of other programs do not count.
 //! * The log is larger than the free space.
-//! * The node leads, and the member runs 0.4.0, has a full disk and has taken no entry for a minute.
+//! * The node leads, and a follower with a full disk has taken no entry for a minute, but may hold a snapshot.
 //! * Less than 16 segments plus twice the headroom are free.
 //! * The node has about 6,900 segments and data files.
 //! * The log has more than one entry for 320 bytes of memory. After a snapshot, up to four times as many may stay.
@@ -16,8 +16,8 @@
 //! A follower with a full disk gets a snapshot once the live data fits that disk with about six segments to spare. The
 //! leader first waits a minute, plus 16 s per GiB of live data, for the follower to take an entry. It then drops its
 //! log up to the follower's next entry, or its whole log if garbage makes the snapshot too large. This overrides
-//! `--retain-log-bytes`, the history and the needs of absent members and archivers. A follower that runs 0.4.0 needs
-//! more space instead.
+//! `--retain-log-bytes`, the history and the needs of absent members and archivers. A follower may need more space
+//! instead if it runs 0.4.0, or if the cluster cannot commit without it.
 
 use crate::raft::NodeId;
 use crate::storage::files::fields::NUMBER_MAX;
