@@ -423,20 +423,18 @@ fn a_full_follower_gets_a_snapshot_without_the_garbage_that_would_not_fit() {
 #[test]
 fn releases_that_do_not_help_become_rare() {
     let (mut leading, _) = with_full_follower();
-    leading.third_has_room(Some(leading.node.replica.data_bytes() + (7 << 20)));
-    let mut ends = Vec::new();
-    for _ in 0..420 {
-        // These files never shrink.
-        leading.node.replica.maintenance.disk_bytes = u64::MAX;
-        leading.node.replica.update_log_release();
-        ends.extend(leading.node.replica.retention.release.map(|release| release.until));
-        leading.pass(1_000);
-        if leading.sending.as_mut().and_then(Vec::pop).is_some() {
-            leading.node.replica.handle(Event::SnapshotEnded(THIRD));
-        }
-    }
-    ends.dedup();
-    assert_eq!(ends.len(), 3, "after one, two and four minutes: {ends:?}");
+    leading.pass(5_000);
+    leading.third_has_room(Some(1 << 30));
+    let replica = &mut leading.node.replica;
+    let began = replica.now;
+    let mut release_at = |now| {
+        replica.now = now;
+        replica.update_log_release();
+        replica.retention.release
+    };
+    let first = release_at(began).expect("the live data fits");
+    assert!(release_at(first.until).is_none());
+    assert!(release_at(began + first.stalled_ms).is_some(), "the follower has now waited twice as long");
 }
 
 #[test]
