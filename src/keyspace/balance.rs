@@ -15,6 +15,9 @@ const OVERHEAD_BYTES: usize = 64;
 const SAMPLE_ELEMENTS: u64 = 512;
 /// A shorter list is no backlog. Workers push replies and log lines to such lists.
 const BACKLOG_ITEMS_MIN: u64 = 32;
+/// The elements of a deleted collection keep their space until the leader collects them. While more than these wait, a
+/// deleted collection pays for no additions, or commands that replace collections could outrun the collector.
+const ORPHANED_ELEMENTS_MAX: u64 = 10_000;
 
 /// A change in the number and the size of the stored keys, including those of elements.
 #[derive(Clone, Copy, Debug, Default)]
@@ -81,6 +84,7 @@ impl Balance {
     pub(super) fn count_keys<'a>(
         &mut self,
         keys: impl Iterator<Item = UsedKey<'a>> + Clone,
+        orphaned_elements: u64,
         elements_of: impl Fn(u64) -> Result<Elements<'a>, Stop>,
     ) -> Result<(), Stop> {
         let id = |entry: Option<&KeyEntry>| entry.map_or(0, |entry| entry.kind.collection);
@@ -90,6 +94,7 @@ impl Balance {
         for UsedKey { key, before, after } in keys {
             let mut growth = NetGrowth::of_key(key, length(before), length(after));
             growth.add(self.elements.remove(&id(after)).unwrap_or_default());
+            let immediate_growth = growth;
             if id(before) > 0 && !kept.contains(&id(before)) {
                 growth.add(self.elements.remove(&id(before)).unwrap_or_default());
                 growth.add(NetGrowth::of_deleting(&elements_of(id(before))?)?);
@@ -107,9 +112,9 @@ impl Balance {
             if value_type == Some(ValueType::List) && id(after) > 0 && growth.keys > 0 {
                 self.lengthens_backlog |= elements_of(id(after))?.len()? > BACKLOG_ITEMS_MIN;
             }
-            self.total.add(growth);
+            self.command.bytes += growth.bytes;
+            self.total.add(if orphaned_elements > ORPHANED_ELEMENTS_MAX { immediate_growth } else { growth });
         }
-        self.command.bytes = self.total.bytes;
         Ok(())
     }
 

@@ -213,7 +213,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
             let cell = &self.cells.all[*number];
             UsedKey { key: &cell.key, before: before.entry.as_ref(), after: cell.state.entry.as_ref() }
         });
-        balance.count_keys(keys, |id| self.elements(id))?;
+        let orphaned_elements = self.base.source.store().map_or(0, Store::orphaned_elements);
+        balance.count_keys(keys, orphaned_elements, |id| self.elements(id))?;
         let sender = balance.count_sender(senders, connection);
         for (number, before) in &self.touched {
             let state = &mut self.cells.all[*number].state;

@@ -3,6 +3,7 @@
 use super::node::MemoryNode;
 use crate::replica::space::SpaceRules;
 use crate::service::session::SharedState;
+use crate::storage::files::record::may_grow_index;
 use crate::storage::files::space_use::SpaceUse::{self, Accumulating, Bookkeeping, Consuming, Producing};
 use apexkv_kit::redis::{Redis, Reply};
 use parking_lot::Mutex;
@@ -108,4 +109,27 @@ fn a_new_consumer_may_join_the_stream_that_producers_have_filled() {
     assert_eq!(node.repeat(&mut node.node.redis(), "XADD stream * job JOB"), Accumulating);
     assert_eq!(node.run_on_new_connection("XGROUP CREATE stream group 0"), Consuming);
     assert_eq!(node.run_on_new_connection("XREADGROUP GROUP group me COUNT 1 STREAMS stream >"), Consuming);
+}
+
+#[test]
+fn a_replaced_collection_pays_for_its_successor_only_while_few_orphans_wait() {
+    let shared = SharedState::default();
+    shared.space.set_rules(SpaceRules { needs_accounting: true, ..SpaceRules::default() });
+    let has_grown = Arc::new(Mutex::new(false));
+    let observed = Arc::clone(&has_grown);
+    // This node collects no orphans.
+    let node = MemoryNode::observed(3, shared, move |records: &[u8]| *observed.lock() |= may_grow_index(records));
+    let mut redis = node.redis();
+    let mut grows = |command: &str| {
+        let reply = redis.run(command);
+        assert!(!matches!(reply, Reply::Error(_)), "{command}: {reply:?}");
+        std::mem::take(&mut *has_grown.lock())
+    };
+    let members: Vec<String> = (1_000..5_000).map(|number| format!("m{number}")).collect();
+    assert!(grows(&format!("SADD source {}", members.join(" "))));
+    for expected in [true, false, false, false, true, true] {
+        assert!(!grows("SPOP source 10"));
+        assert_eq!(grows("SUNIONSTORE copy source"), expected);
+    }
+    assert!(!grows("DEL copy"));
 }
