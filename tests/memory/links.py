@@ -20,6 +20,8 @@ from resp import command
 SECRET = b"0f3c9a7e51d24b68a0c7e3f19b5d8246"
 CHUNK_BYTES = 1 << 18
 REPLY_SECONDS = 90.0
+# The fields `created`, `canceled` and `cancel_reason` of a WatchResponse. No second message follows them.
+REFUSED_WATCH = b"\x18\x01\x20\x01\x32"
 
 
 class Refused(Failure):
@@ -218,6 +220,8 @@ class JsonLink(Link):
         while chunk := response.read1(CHUNK_BYTES):
             if chunk.startswith(b'{"error"'):
                 raise Unknown(chunk[:200].decode(errors="replace"))
+            if request.messages and not lines and b'"cancel_reason"' in chunk:
+                raise Refused(chunk.partition(b'"cancel_reason"')[2][:200].decode(errors="replace"))
             if keeps:
                 kept.append(chunk)
             if request.messages and (lines := lines + chunk.count(b"\n")) >= request.messages:
@@ -330,6 +334,8 @@ class GrpcLink(Link):
                 self.window += int.from_bytes(payload, "big")
             self.send_data()
         elif stream and kind == self.DATA:
+            if self.request.messages and not stream.messages and REFUSED_WATCH in payload:
+                raise Refused("a watch is refused, for a reason that the same call shows in JSON")
             stream.receive(payload)
             if self.request.messages and stream.messages >= self.request.messages:
                 del self.streams[number]
