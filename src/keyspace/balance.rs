@@ -16,8 +16,10 @@ const SAMPLE_ELEMENTS: u64 = 512;
 /// A shorter list is no backlog. Workers push replies and log lines to such lists.
 const BACKLOG_ITEMS_MIN: u64 = 32;
 /// The elements of a deleted collection keep their space until the leader collects them. While more than these wait, a
-/// deleted collection pays for no additions, or commands that replace collections could outrun the collector.
+/// deleted collection pays for no large additions, or commands that replace collections could outrun the collector.
 const ORPHANED_ELEMENTS_MAX: u64 = 10_000;
+/// A run that adds no more keys and elements may be a worker's, which orphans must not hold up.
+const WORKER_KEYS_MAX: i64 = 16;
 
 /// A change in the number and the size of the stored keys, including those of elements.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,10 +93,11 @@ impl Balance {
         let length =
             |entry: Option<&KeyEntry>| entry.map(|entry| if entry.kind.is_pieced() { 0 } else { entry.value.len() });
         let kept: BTreeSet<u64> = keys.clone().map(|used| id(used.after)).collect();
+        let mut without_orphans = NetGrowth::default();
         for UsedKey { key, before, after } in keys {
             let mut growth = NetGrowth::of_key(key, length(before), length(after));
             growth.add(self.elements.remove(&id(after)).unwrap_or_default());
-            let immediate_growth = growth;
+            without_orphans.add(growth);
             if id(before) > 0 && !kept.contains(&id(before)) {
                 growth.add(self.elements.remove(&id(before)).unwrap_or_default());
                 growth.add(NetGrowth::of_deleting(&elements_of(id(before))?)?);
@@ -112,8 +115,11 @@ impl Balance {
             if value_type == Some(ValueType::List) && id(after) > 0 && growth.keys > 0 {
                 self.lengthens_backlog |= elements_of(id(after))?.len()? > BACKLOG_ITEMS_MIN;
             }
-            self.command.bytes += growth.bytes;
-            self.total.add(if orphaned_elements > ORPHANED_ELEMENTS_MAX { immediate_growth } else { growth });
+            self.total.add(growth);
+        }
+        self.command.bytes = self.total.bytes;
+        if orphaned_elements > ORPHANED_ELEMENTS_MAX && without_orphans.keys > WORKER_KEYS_MAX {
+            self.total = without_orphans;
         }
         Ok(())
     }

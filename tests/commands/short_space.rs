@@ -131,5 +131,6 @@ fn a_replaced_collection_pays_for_its_successor_only_while_few_orphans_wait() {
         assert!(!grows("SPOP source 10"));
         assert_eq!(grows("SUNIONSTORE copy source"), expected);
     }
+    assert!(!grows("EVAL redis.call(ARGV[1],KEYS[1],1) 1 source SET"));
     assert!(!grows("DEL copy"));
 }
