@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from paired import duration_text, new_parser, parse, run_load
+from paired import duration_text, folder, new_parser, parse, run_load
 from processes import Failure, output, require_programs, run_main, scratch_in
 from rounds import Sample, interleave, select, table
 from stores import ApexKV, Redis, Store, slow_syncs, version
@@ -21,6 +21,7 @@ from stores import ApexKV, Redis, Store, slow_syncs, version
 OURS = "ApexKV"
 ALONE = "Redis alone"
 DURABLE = "Redis with WAITAOF"
+OLD = "other build"
 # 8x64 means 8 connections with pipelines of 64.
 ROWS = ["GET 1x1", "GET 64x1", "GET 8x64", "SET 1x1", "SET 64x1", "SET 8x64"]
 ROWS += [f"{command} 64x1" for command in ("INCR", "LPUSH", "RPOP", "HSET", "ZADD", "EVALSHA")]
@@ -67,8 +68,12 @@ def measure_bullmq(options: argparse.Namespace, stores: Mapping[str, Store]) -> 
         rates = json.loads(output(["node", BULLMQ_PROGRAM, "speed", store.ports[store.leader()], BULLMQ_JOBS], warns=True))
         return dict(zip(figures, rates, strict=True))
 
-    samples = interleave(BULLMQ, {name: stores[name] for name in (OURS, ALONE)}, options.rounds, run)
-    return [[f"{BULLMQ} jobs {figure}", rate_text(samples[OURS], figure), "", rate_text(samples[ALONE], figure)] for figure in figures]
+    samples = interleave(BULLMQ, {name: store for name, store in stores.items() if name != DURABLE}, options.rounds, run)
+
+    def cells(figure: str) -> list[str]:
+        return [rate_text(samples[name], figure) if name in samples else "" for name in stores]
+
+    return [[f"{BULLMQ} jobs {figure}", *cells(figure)] for figure in figures]
 
 
 def measure(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) -> list[str]:
@@ -100,6 +105,7 @@ def measure(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) 
 def main() -> None:
     parser = new_parser(__doc__, rounds=6, seconds=0.3)
     parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
+    parser.add_argument("--old", type=folder, metavar="DIR", help="another build of ApexKV, for a further column")
     options = parse(parser)
     require_programs({"redis-server": "make bench-beside-redis installs it"})
     rows = select([*ROWS, BULLMQ], options.only)
@@ -113,6 +119,8 @@ def main() -> None:
                 DURABLE: Redis(scratch, 2, environment),
                 ALONE: Redis(scratch, 0, environment),
             }
+            if options.old:
+                stores[OLD] = ApexKV(scratch, options.old, environment=environment)
             for store in stores.values():
                 store.wait_ready()
                 store.settle()
