@@ -39,6 +39,7 @@ EFFECTS_TIMEOUT = 5
 # Long keys fill the index with few writes. They have a database of their own, so that no call lists them.
 BALLAST_DATABASE, BALLAST_KEY_BYTES, BALLAST_BATCH = command("SELECT 2"), 8_000, 64
 JOB_BYTES, WORKER_JOBS = 200 * KIB, 2
+COPIED_MEMBERS, COPIED_MEMBER_BYTES = 2_000, 200
 # More than the log retains, so that old segments are merged and a new node needs a snapshot.
 CHURN_MIB = 300
 
@@ -279,6 +280,22 @@ class Crowd:
             expect(client.outcome != "served" or count == b":1", f"an acknowledged write by {way} is lost")
             expect(client.outcome != "refused" or count == b":0", f"a write by {way} took effect despite: {client.error}")
 
+    def own_copies(self) -> None:
+        """Copies of one set fill the index. A smaller copy then passes it, while the replaced one still awaits its collector."""
+        members = [(b"%d" % number).ljust(COPIED_MEMBER_BYTES) for number in range(COPIED_MEMBERS)]
+        self.read(command("SADD original", *members))
+        copies: list[str] = []
+        with contextlib.suppress(Refused):
+            while not self.nodes.casualties(self.mib):
+                copies.append(f"copy:{len(copies)}")
+                self.nodes.redis(command("SUNIONSTORE", copies[-1], "original"))
+        self.read(command("SREM original", members[0]))
+        leader = self.nodes.leader()
+        replacements = [command("SUNIONSTORE", copy, "original") for copy in copies]
+        pipelines = batches(replacements, 1 + len(copies) // self.options.clients)
+        self.send([Client("resp", leader, Request(b"".join(pipeline), calls=len(pipeline))) for pipeline in pipelines])
+        self.read(command("DEL original", *copies))
+
     def many_workers(self, role: str) -> None:
         with self.workers(self.nodes.with_role(role), self.options.clients) as workers:
             self.send(workers)
@@ -382,6 +399,8 @@ class Crowd:
                 for role in options.role or ROLES:
                     self.step(f"each client writes its own key [{role}]", functools.partial(self.own_keys, role))
                     self.step(f"each client pops a job [{role}]", functools.partial(self.many_workers, role))
+                if state == "empty":
+                    self.step("each client replaces its own collection", self.own_copies)
         if "recovery" in parts:
             for action in (self.merge, self.replace_a_node, self.restart):
                 self.step(action.__name__.replace("_", " "), action)
