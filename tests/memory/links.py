@@ -173,6 +173,8 @@ class NativeLink(Link):
         self.call(self.AUTH, b"root", b"\1" + SECRET)
 
     def call(self, code: int, key: bytes, value: bytes) -> bytes:
+        """Each call has its own deadline, because a backup makes thousands of them."""
+        self.deadline = time.monotonic() + REPLY_SECONDS
         self.send(native_frame(code, key, value))
         return self.response()
 
