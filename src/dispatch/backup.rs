@@ -1,13 +1,15 @@
 //! Backups in any protocol. The Raft thread only pins the state; the client's own thread reads the files.
 
+use crate::dispatch::blocking::Blocking;
 use crate::dispatch::node::NodeContext;
 use crate::error::{Error, OnCorruption};
 use crate::raft::EntryId;
 use crate::replica::control::{Control, PinRequest};
 use crate::replica::event::send_control;
+use crate::runtime::grants::step;
 use crate::runtime::mailbox::bounded;
+use crate::service::budgets::backup_slots::{BackupSlot, BackupSlots};
 use crate::service::fault::Fault;
-use crate::service::limits::BACKUPS_MAX;
 use crate::storage::compaction::backup::{NoChanges, StateAt, StateReader};
 use crate::storage::files::data_file::encode_record;
 use crate::storage::files::membership::LEVEL;
@@ -16,7 +18,6 @@ use crate::storage::files::reserved::BACKUP_TIME;
 use apexkv_client::backup::{Header, level_record};
 use apexkv_client::protocol::BACKUP_PART_BYTES;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 /// A backup that the client does not read for this long is abandoned.
@@ -27,24 +28,29 @@ pub(crate) const TIME_MIN: Duration = Duration::from_secs(3600);
 /// The minimum transfer rate, in bytes per second.
 pub(crate) const RATE_MIN: u64 = 1 << 20;
 
-/// Counts as an open backup until it is dropped.
-pub(crate) struct BackupPermit(Arc<NodeContext>);
+/// Counts as an open backup, or as open changes, until it is dropped.
+pub(crate) struct BackupPermit {
+    node: Arc<NodeContext>,
+    _slot: BackupSlot,
+}
 
 impl BackupPermit {
     pub(crate) fn take(node: &Arc<NodeContext>) -> Result<BackupPermit, Fault> {
-        let others = node.backups.open.fetch_add(1, SeqCst);
-        let permit = BackupPermit(Arc::clone(node));
-        node.attached.get().ok_or(Fault::NO_LEADER)?;
-        if others >= BACKUPS_MAX || node.backups.maker.get().is_none() {
-            return Err(Fault::overload("this node has as many open backups as it serves at a time; try again later"));
-        }
-        Ok(permit)
+        BackupPermit::wait(node, &node.backups.of_states, Duration::ZERO)
     }
-}
 
-impl Drop for BackupPermit {
-    fn drop(&mut self) {
-        self.0.backups.open.fetch_sub(1, SeqCst);
+    /// Changes are read quickly, so their readers wait for their turn.
+    pub(crate) fn for_changes(node: &Arc<NodeContext>, request: &Blocking<'_>) -> Result<BackupPermit, Fault> {
+        step::pause();
+        BackupPermit::wait(node, &node.backups.of_changes, request.time_left().unwrap_or_default())
+    }
+
+    fn wait(node: &Arc<NodeContext>, slots: &BackupSlots, timeout: Duration) -> Result<BackupPermit, Fault> {
+        node.attached.get().ok_or(Fault::NO_LEADER)?;
+        let Some(slot) = node.backups.maker.get().and_then(|_| slots.take(timeout)) else {
+            return Err(Fault::overload("this node has as many open backups as it serves at a time; try again later"));
+        };
+        Ok(BackupPermit { node: Arc::clone(node), _slot: slot })
     }
 }
 
@@ -68,7 +74,7 @@ pub(crate) struct BackupStream {
     used: Instant,
     deadline: Instant,
     on_corruption: OnCorruption,
-    _permit: Option<BackupPermit>,
+    _permit: BackupPermit,
 }
 
 impl BackupStream {
@@ -76,16 +82,16 @@ impl BackupStream {
         let mut preface = Vec::new();
         if state.level > LEVEL {
             preface = level_record(state.level);
-            let unix_ms = permit.0.shared.time.backup_unix_ms();
+            let unix_ms = permit.node.shared.time.backup_unix_ms();
             let times = [state.leader_ms, unix_ms].map(u64::to_le_bytes).concat();
             encode_record(&mut preface, state.last, Operation::Set { key: BACKUP_TIME, value: &times }.into());
         }
-        let stream = BackupStream::of_changes(&permit.0, state)?;
-        Ok(BackupStream { bytes: stream.bytes + preface.len() as u64, preface, _permit: Some(permit), ..stream })
+        let stream = BackupStream::of_changes(permit, state)?;
+        Ok(BackupStream { bytes: stream.bytes + preface.len() as u64, preface, ..stream })
     }
 
-    /// Changes pin little, and must not wait for slow backups, so they need no permit.
-    pub(crate) fn of_changes(node: &NodeContext, state: StateAt) -> Result<BackupStream, Fault> {
+    pub(crate) fn of_changes(permit: BackupPermit, state: StateAt) -> Result<BackupStream, Fault> {
+        let node = &permit.node;
         let (attached, maker) = node.attached.get().zip(node.backups.maker.get()).ok_or(Fault::NO_LEADER)?;
         let bytes = state.bytes();
         Ok(BackupStream {
@@ -96,7 +102,7 @@ impl BackupStream {
             used: Instant::now(),
             deadline: Instant::now() + TIME_MIN + Duration::from_secs(bytes / RATE_MIN),
             on_corruption: Arc::clone(&attached.values.on_damage),
-            _permit: None,
+            _permit: permit,
         })
     }
 

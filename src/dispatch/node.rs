@@ -4,13 +4,14 @@ use crate::executor::inbox::{Message, RaftInbox};
 use crate::executor::reserved_keys::ReservedKeys;
 use crate::net::tls::Tls;
 use crate::runtime::mailbox::Sender;
+use crate::service::budgets::backup_slots::BackupSlots;
 use crate::service::pubsub::MessagePath;
 use crate::service::replies::reply_queue::Outlet;
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::storage::compaction::snapshot::SnapshotMaker;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 pub(crate) struct NodeContext {
@@ -39,7 +40,9 @@ pub(crate) struct Attached {
 /// The backups of all clients.
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
-    pub(crate) open: AtomicUsize,
+    pub(crate) of_states: BackupSlots,
+    /// Archivers have slots of their own, so that they never wait for slow backups.
+    pub(crate) of_changes: BackupSlots,
     pub(crate) last_id: AtomicU64,
     /// Reads the files; empty until the log has been recovered.
     pub(crate) maker: OnceLock<SnapshotMaker>,

@@ -304,7 +304,7 @@ pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
 pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
 /// Bytes of a user's record, enough for thousands of prefixes. It is decoded before permissions are checked.
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
-/// Open backups of a node: each pins files that would otherwise be removed.
+/// Open backups of a node. As many archivers may read changes beside them.
 pub(crate) const BACKUPS_MAX: usize = 4;
 /// Registered continuous backups. Each node reads their positions every second, and has metrics for each.
 pub(crate) const ARCHIVES_MAX: usize = 1_000;

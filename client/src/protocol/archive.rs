@@ -11,6 +11,8 @@
 //! and by the leader time u64, the feature level u32, 1 if no later entry is applied (u8), and the state hashes before
 //! and after the changes (u32 each). Further bytes must be ignored. If the index has advanced, the records are read
 //! like those of a backup. They are the effects of whole entries, in log order.
+//!
+//! Four connections may have changes open. A further one waits, and gets `BUSY` at its deadline.
 
 /// First byte of a BACKUP's value: open the changes after an entry.
 pub const ARCHIVE_CHANGES: u8 = 6;

@@ -17,9 +17,10 @@
 //! |---|---|
 //! | `memory`, `input_budget`, `excess` | the node's memory for requests and replies |
 //! | `message_holders` | which subscriber is closed when unread messages take too much memory |
-//! | `export_slots` | who may open an export |
+//! | `backup_slots`, `export_slots` | who may open a backup or an export |
 //! | `space`, `senders` | how full the disks are, and which clients are a queue's workers |
 
+pub(crate) mod backup_slots;
 pub(crate) mod excess;
 pub(crate) mod export_slots;
 pub(crate) mod input_budget;
