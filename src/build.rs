@@ -47,6 +47,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     println!("cargo::rerun-if-changed=src/build.rs");
     println!("cargo::rerun-if-changed={WRAPPERS}");
+    // Cargo does not see the flag that `make build-guided` adds to rustc.
+    println!("cargo::rerun-if-env-changed=APEXKV_PROFILE_FLAG");
     println!("cargo::rustc-check-cfg=cfg(debug_build)");
     if env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
         println!("cargo::rustc-cfg=debug_build");
