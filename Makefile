@@ -30,12 +30,13 @@ help:
 	@echo 'make demo       kill three leaders under load, and look for every acknowledged write'
 	@echo 'make build      build the programs in $(BIN)'
 	@echo 'make install    copy them to PREFIX=$(PREFIX)'
-	@echo 'make check      run the lints and the tests'
+	@echo 'make test       run the tests; make check adds the lints'
 	@echo 'make help-all   list all targets'
 
 help-all:
 	@echo 'Run and install:'
 	@echo '  build              build the server, the client and the chaos tool (release)'
+	@echo '  build-guided       build the server twice more, for profile-guided optimisation; deb does so if llvm-profdata is there'
 	@echo '  cluster            three nodes in this terminal, clients at localhost:9001 to 9003; ARGS=--etcd adds etcd at 11001 to 11003'
 	@echo '  kill-leader        kill -9 the leader of the running cluster'
 	@echo '  demo               unattended: a cluster, three killed leaders, the verdict'
@@ -47,7 +48,8 @@ help-all:
 	@echo
 	@echo 'Test:'
 	@echo '  check              format, lints and all tests; with STRICT=1 warnings are errors, as in CI'
-	@echo '  test               run all tests; ONLY=word runs those with this word in their name, IN=lib|cluster|... builds only that target'
+	@echo '  test               run all tests; ONLY=word runs those with this word in their name, IN=lib|cluster|... builds only that target;'
+	@echo '                     with INCREMENTAL=1 the first build is slower, and a build after an edit much quicker'
 	@echo '  lint               only the format and the lints'
 	@echo '  lint-js            lint the JavaScript of the status page; downloads Biome from conda-forge'
 	@echo '  audit              check the dependencies for security advisories; needs the network'
@@ -143,8 +145,26 @@ build: cargo
 bench-build: cargo
 	@$(CARGO) build --release --workspace --bins
 
+# It replaces the server in $(BIN), until the next `make build`. `rustup component add llvm-tools` brings llvm-profdata.
+PROFDATA ?= $(wildcard $(shell rustc --print target-libdir)/../bin/llvm-profdata)
+.PHONY: build-guided
+build-guided: python $(if $(NEW),,bench-build)
+	@test -n '$(PROFDATA)' || { echo 'make: this needs llvm-profdata: rustup component add llvm-tools, or set PROFDATA' >&2; exit 1; }
+	@CARGO='$(CARGO)' python3 -B tests/bench/guided.py --new $(or $(NEW),$(BIN)) --server $(BIN)/apexkv --profdata '$(PROFDATA)' \
+	--scratch-in $(SCRATCH)
+
 python:
 	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.10 or later' >&2; exit 1; }
+
+# A first build of the tests is much quicker without the means for a quick second one. INCREMENTAL=1 keeps those.
+ifndef INCREMENTAL
+TESTING := test lint doc root-test upgrade-test sanitize-quick troubleshooting-test
+TESTING += differential-build differential redis-differential etcd-differential record
+$(TESTING): export CARGO_INCREMENTAL ?= 0
+$(TESTING): export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 2
+$(TESTING): export CARGO_PROFILE_DEV_DEBUG ?= false
+$(TESTING): export RUSTC_WORKSPACE_WRAPPER ?= $(CURDIR)/tests/quick-rustc
+endif
 
 test: cargo python
 	@CARGO='$(CARGO)' python3 -B tests/runner.py $(IN) $(ONLY:%=--only %)
@@ -154,6 +174,7 @@ ifdef STRICT
 lint: cargo
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(LINTED) -- -D warnings
+	$(CARGO) check --quiet -p apexkv-client --no-default-features
 else
 lint: cargo
 	@if $(CARGO) fmt --version >/dev/null 2>&1; then $(CARGO) fmt --all --check || echo 'make: run cargo fmt --all' >&2; \
@@ -526,6 +547,8 @@ deb: build
 	@$(CARGO) deb --version >/dev/null 2>&1 || { echo 'make: packages need cargo-deb: cargo install cargo-deb' >&2; exit 1; }
 	@rm -rf $(BIN)/package
 	@$(MAKE) --no-print-directory install DESTDIR=$(abspath $(BIN))/package PREFIX=/usr
+	@if [ -n '$(PROFDATA)' ] && command -v python3 >/dev/null; then $(MAKE) --no-print-directory build-guided; \
+	else echo 'make: with python3 and `rustup component add llvm-tools`, the package would get a faster server' >&2; fi
 	@$(CARGO) deb --no-build -p apexkv
 	@$(CARGO) deb --no-build -p apexkv-chaos
 

@@ -91,8 +91,8 @@ class Terminal:
         peer, client, admin = (f"localhost:{self.first_port + offset}" for offset in OFFSETS)
         ports = f"--listen-peer {peer} --listen-client {client} --advertise-client {client} --listen-admin {admin}"
         command = command.replace("release/apexkv ", f"release/apexkv {ports} ")
-        # This script is a part of `make check`.
-        command = command.replace("make check", "make --dry-run check")
+        # This script is a part of `make test`.
+        command = command.replace("make test", "make --dry-run test")
         return command.replace("make cluster", f"make cluster ARGS='--base-port {self.first_port}'")
 
     def run(self, command: str) -> tuple[int, str]:
