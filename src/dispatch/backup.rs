@@ -1,6 +1,5 @@
 //! Backups in any protocol. The Raft thread only pins the state; the client's own thread reads the files.
 
-use crate::dispatch::blocking::Blocking;
 use crate::dispatch::node::NodeContext;
 use crate::error::{Error, OnCorruption};
 use crate::raft::EntryId;
@@ -8,8 +7,10 @@ use crate::replica::control::{Control, PinRequest};
 use crate::replica::event::send_control;
 use crate::runtime::grants::step;
 use crate::runtime::mailbox::bounded;
-use crate::service::budgets::backup_slots::{BackupSlot, BackupSlots};
+use crate::runtime::memory;
+use crate::service::budgets::backup_slots::BackupSlot;
 use crate::service::fault::Fault;
+use crate::service::limits::{BACKUPS_MAX, MEMORY_PER_ARCHIVER};
 use crate::storage::compaction::backup::{NoChanges, StateAt, StateReader};
 use crate::storage::files::data_file::encode_record;
 use crate::storage::files::membership::LEVEL;
@@ -28,29 +29,24 @@ pub(crate) const TIME_MIN: Duration = Duration::from_secs(3600);
 /// The minimum transfer rate, in bytes per second.
 pub(crate) const RATE_MIN: u64 = 1 << 20;
 
-/// Counts as an open backup, or as open changes, until it is dropped.
+/// How long an archiver waits for its turn. Clients give a silent node up after 500 ms, but try again after BUSY.
+const TURN_WAIT_MAX: Duration = Duration::from_millis(250);
+
+/// Counts as an open backup until it is dropped.
 pub(crate) struct BackupPermit {
     node: Arc<NodeContext>,
-    _slot: BackupSlot,
+    slot: BackupSlot,
 }
 
 impl BackupPermit {
     pub(crate) fn take(node: &Arc<NodeContext>) -> Result<BackupPermit, Fault> {
-        BackupPermit::wait(node, &node.backups.of_states, Duration::ZERO)
-    }
-
-    /// Changes are read quickly, so their readers wait for their turn.
-    pub(crate) fn for_changes(node: &Arc<NodeContext>, request: &Blocking<'_>) -> Result<BackupPermit, Fault> {
-        step::pause();
-        BackupPermit::wait(node, &node.backups.of_changes, request.time_left().unwrap_or_default())
-    }
-
-    fn wait(node: &Arc<NodeContext>, slots: &BackupSlots, timeout: Duration) -> Result<BackupPermit, Fault> {
         node.attached.get().ok_or(Fault::NO_LEADER)?;
-        let Some(slot) = node.backups.maker.get().and_then(|_| slots.take(timeout)) else {
+        let Some(slot) =
+            node.backups.maker.get().and_then(|_| node.backups.of_states.take(BACKUPS_MAX, Duration::ZERO))
+        else {
             return Err(Fault::overload("this node has as many open backups as it serves at a time; try again later"));
         };
-        Ok(BackupPermit { node: Arc::clone(node), _slot: slot })
+        Ok(BackupPermit { node: Arc::clone(node), slot })
     }
 }
 
@@ -74,7 +70,7 @@ pub(crate) struct BackupStream {
     used: Instant,
     deadline: Instant,
     on_corruption: OnCorruption,
-    _permit: BackupPermit,
+    _slot: Option<BackupSlot>,
 }
 
 impl BackupStream {
@@ -86,12 +82,24 @@ impl BackupStream {
             let times = [state.leader_ms, unix_ms].map(u64::to_le_bytes).concat();
             encode_record(&mut preface, state.last, Operation::Set { key: BACKUP_TIME, value: &times }.into());
         }
-        let stream = BackupStream::of_changes(permit, state)?;
+        let stream = BackupStream::new(&permit.node, Some(permit.slot), state)?;
         Ok(BackupStream { bytes: stream.bytes + preface.len() as u64, preface, ..stream })
     }
 
-    pub(crate) fn of_changes(permit: BackupPermit, state: StateAt) -> Result<BackupStream, Fault> {
-        let node = &permit.node;
+    /// Only changes that need large buffers take a slot.
+    pub(crate) fn of_changes(node: &NodeContext, state: StateAt) -> Result<BackupStream, Fault> {
+        if state.bytes() <= step::FREE_STEP_BYTES as u64 {
+            return BackupStream::new(node, None, state);
+        }
+        step::pause();
+        let limit = BACKUPS_MAX.max((memory::size() / MEMORY_PER_ARCHIVER) as usize);
+        let Some(slot) = node.backups.of_changes.take(limit, TURN_WAIT_MAX) else {
+            return Err(Fault::overload("this node serves as many archivers as its memory allows; try again"));
+        };
+        BackupStream::new(node, Some(slot), state)
+    }
+
+    fn new(node: &NodeContext, slot: Option<BackupSlot>, state: StateAt) -> Result<BackupStream, Fault> {
         let (attached, maker) = node.attached.get().zip(node.backups.maker.get()).ok_or(Fault::NO_LEADER)?;
         let bytes = state.bytes();
         Ok(BackupStream {
@@ -102,7 +110,7 @@ impl BackupStream {
             used: Instant::now(),
             deadline: Instant::now() + TIME_MIN + Duration::from_secs(bytes / RATE_MIN),
             on_corruption: Arc::clone(&attached.values.on_damage),
-            _permit: permit,
+            _slot: slot,
         })
     }
 

@@ -40,9 +40,9 @@ pub(crate) struct Attached {
 /// The backups of all clients.
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
-    pub(crate) of_states: BackupSlots,
+    pub(crate) of_states: Arc<BackupSlots>,
     /// Archivers have slots of their own, so that they never wait for slow backups.
-    pub(crate) of_changes: BackupSlots,
+    pub(crate) of_changes: Arc<BackupSlots>,
     pub(crate) last_id: AtomicU64,
     /// Reads the files; empty until the log has been recovered.
     pub(crate) maker: OnceLock<SnapshotMaker>,

@@ -304,8 +304,10 @@ pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
 pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
 /// Bytes of a user's record, enough for thousands of prefixes. It is decoded before permissions are checked.
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
-/// Open backups of a node. As many archivers may read changes beside them.
+/// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;
+/// For each so many bytes of a node's memory, one archiver may read a backlog. [`BACKUPS_MAX`] archivers always may.
+pub(crate) const MEMORY_PER_ARCHIVER: u64 = 256 << 20;
 /// Registered continuous backups. Each node reads their positions every second, and has metrics for each.
 pub(crate) const ARCHIVES_MAX: usize = 1_000;
 /// Open exports of a node: this many of admins, and as many of other users.

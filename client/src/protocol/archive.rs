@@ -12,7 +12,8 @@
 //! and after the changes (u32 each). Further bytes must be ignored. If the index has advanced, the records are read
 //! like those of a backup. They are the effects of whole entries, in log order.
 //!
-//! Four connections may have changes open. A further one waits, and gets `BUSY` at its deadline.
+//! Readers of over 16 KiB of changes take turns: one for each 256 MiB of the node's memory, and at least four. A
+//! further one waits briefly, and then gets `BUSY`.
 
 /// First byte of a BACKUP's value: open the changes after an entry.
 pub const ARCHIVE_CHANGES: u8 = 6;

@@ -2,7 +2,7 @@
 
 use crate::connection::client::ConnectedClient;
 use crate::dispatch::archiver;
-use crate::dispatch::backup::{BackupPermit, BackupStream, pin_applied};
+use crate::dispatch::backup::{BackupStream, pin_applied};
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::node::NodeContext;
 use crate::protocols::native::backup::OpenBackup;
@@ -58,13 +58,11 @@ impl ArchiveRequest {
         match self {
             ArchiveRequest::Changes { cluster, after } => {
                 *current = None;
-                // The wait comes first, so that the permissions are current when the changes are pinned.
-                let permit = BackupPermit::for_changes(&node, request)?;
                 let (own_cluster, _) = archiver::confirm(request)?;
                 if cluster != own_cluster {
                     return Ok([&[CHANGES_OTHER_CLUSTER][..], &own_cluster.to_le_bytes()].concat());
                 }
-                Ok(open_changes(current, &node, permit, after)?)
+                Ok(open_changes(current, &node, after)?)
             }
             ArchiveRequest::Report(position) => archiver::report(request, position).map(|()| Vec::new()),
             ArchiveRequest::Forget => Ok(archiver::forget(request)?.join("\n").into_bytes()),
@@ -72,12 +70,7 @@ impl ArchiveRequest {
     }
 }
 
-fn open_changes(
-    current: &mut Option<OpenBackup>,
-    node: &NodeContext,
-    permit: BackupPermit,
-    after: EntryId,
-) -> Result<Vec<u8>, Fault> {
+fn open_changes(current: &mut Option<OpenBackup>, node: &NodeContext, after: EntryId) -> Result<Vec<u8>, Fault> {
     let changes = match pin_applied(node, Some(after))? {
         Ok(changes) => changes,
         Err(NoChanges::Gap) => return Ok(vec![CHANGES_GAP]),
@@ -88,7 +81,7 @@ fn open_changes(
         [&changes.leader_ms.to_le_bytes()[..], &changes.level.to_le_bytes(), &[changes.is_newest.into()]].concat();
     let hashes = changes.hashes.map(u32::to_le_bytes);
     let mut reply = vec![CHANGES_OPEN];
-    let open = OpenBackup::announce(node, BackupStream::of_changes(permit, changes)?, &mut reply);
+    let open = OpenBackup::announce(node, BackupStream::of_changes(node, changes)?, &mut reply);
     *current = has_entries.then_some(open);
     reply.extend(details);
     reply.extend(hashes.as_flattened());

@@ -1,37 +1,35 @@
 //! Bounds the open backups of a node. Each pins files, and keeps its buffers between its client's requests.
 
-use crate::service::limits::BACKUPS_MAX;
-use crossbeam_channel::{Receiver, Sender, bounded};
+use parking_lot::{Condvar, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// A channel that holds one message for each slot in use.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BackupSlots {
-    takes: Sender<()>,
-    returns: Receiver<()>,
+    used: Mutex<usize>,
+    freed: Condvar,
 }
 
 /// A slot is in use until it is dropped.
 #[derive(Debug)]
-pub(crate) struct BackupSlot(Receiver<()>);
-
-impl Default for BackupSlots {
-    fn default() -> BackupSlots {
-        let (takes, returns) = bounded(BACKUPS_MAX);
-        BackupSlots { takes, returns }
-    }
-}
+pub(crate) struct BackupSlot(Arc<BackupSlots>);
 
 impl BackupSlots {
-    /// Returns `None` if no slot becomes free in time.
-    pub(crate) fn take(&self, timeout: Duration) -> Option<BackupSlot> {
-        self.takes.send_timeout((), timeout).ok()?;
-        Some(BackupSlot(self.returns.clone()))
+    /// Returns `None` if `limit` slots stay in use until the timeout.
+    pub(crate) fn take(self: &Arc<Self>, limit: usize, timeout: Duration) -> Option<BackupSlot> {
+        let mut used = self.used.lock();
+        self.freed.wait_while_for(&mut used, |used| *used >= limit, timeout);
+        if *used >= limit {
+            return None;
+        }
+        *used += 1;
+        Some(BackupSlot(Arc::clone(self)))
     }
 }
 
 impl Drop for BackupSlot {
     fn drop(&mut self) {
-        self.0.recv().expect("each slot has a message");
+        *self.0.used.lock() -= 1;
+        self.0.freed.notify_one();
     }
 }

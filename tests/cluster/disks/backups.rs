@@ -9,7 +9,7 @@ use crate::harness::tool::tool;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::backup::{Header, Trailer};
 use apexkv_client::protocol::archive::{ARCHIVE_CHANGES, CHANGES_OPEN};
-use apexkv_client::protocol::{BACKUP_NEXT, BACKUP_OPEN, Command as Request, Extension, Status};
+use apexkv_client::protocol::{BACKUP_NEXT, BACKUP_OPEN, Command as Request, Status};
 use apexkv_client::{Client, Error, ScanOptions};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -340,28 +340,25 @@ fn backups_are_few_belong_to_their_connection_and_are_served_by_the_leader() {
 #[test]
 fn readers_of_changes_take_turns_and_never_wait_for_backups() {
     const BACKUP: u8 = Request::Backup as u8;
-    let cluster = Cluster::single(&[]);
+    let cluster = Cluster::single(&["--memory", "1GiB"]);
     cluster.wait_all_upgraded();
     let connect = || RawClient::connect(&cluster.nodes[0]);
     let mut backups: Vec<_> = (0..4).map(|_| connect()).collect();
     let opened: Vec<_> = backups.iter_mut().map(|backup| backup.call(BACKUP, &[], &[&[BACKUP_OPEN]])).collect();
     assert!(opened.iter().all(|response| response.0 == OK), "{opened:?}");
-    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", &vec![0; 64 << 10]).expect("the cluster works");
     let open_changes: [&[u8]; 2] = [&[ARCHIVE_CHANGES], &opened[3].1[8..40]];
     let mut readers: Vec<_> = (0..4).map(|_| connect()).collect();
-    for reader in &mut readers {
-        let response = reader.call(BACKUP, &[], &open_changes);
-        assert_eq!((response.0, response.1[0]), (OK, CHANGES_OPEN));
-    }
+    let opened: Vec<_> = readers.iter_mut().map(|reader| reader.call(BACKUP, &[], &open_changes)).collect();
+    assert!(opened.iter().all(|response| (response.0, response.1[0]) == (OK, CHANGES_OPEN)), "{opened:?}");
 
-    let mut patient = connect();
-    patient.send(Extension::default(), BACKUP, &[], &open_changes);
-    let refused =
-        connect().call_with(Extension { deadline_ms: 200, ..Extension::default() }, BACKUP, &[], &open_changes);
-    assert!(refused.0 == Status::Busy as u8 && refused.text().contains("as many open backups"), "{refused:?}");
+    let mut fifth = connect();
+    let refused = fifth.call(BACKUP, &[], &open_changes);
+    assert_eq!(refused.0, Status::Busy as u8, "{}", refused.text());
+    let caught_up = fifth.call(BACKUP, &[], &[&[ARCHIVE_CHANGES], &opened[3].1[9..41]]);
+    assert_eq!((caught_up.0, caught_up.1[0]), (OK, CHANGES_OPEN), "a reader without a backlog needs no turn");
     readers.pop();
-    let response = patient.receive();
-    assert_eq!((response.0, response.1[0]), (OK, CHANGES_OPEN));
+    wait_for("the fifth reader's turn", TIMEOUT, || (fifth.call(BACKUP, &[], &open_changes).0 == OK).then_some(()));
 }
 
 #[test]

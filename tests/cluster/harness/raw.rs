@@ -46,9 +46,7 @@ impl RawClient {
     }
 
     pub(crate) fn send(&mut self, extension: Extension, command: u8, key: &[u8], value: &[&[u8]]) {
-        let mut frame = Vec::new();
-        let deadline_ms =
-            if extension.deadline_ms > 0 { extension.deadline_ms } else { TIMEOUT.as_millis() as u32 * 3 / 4 };
+        let (mut frame, deadline_ms) = (Vec::new(), TIMEOUT.as_millis() as u32 * 3 / 4);
         protocol::encode_raw_request(&mut frame, command, key, value, Extension { deadline_ms, ..extension });
         self.0.write_all(&frame).expect("the connection is open");
     }
