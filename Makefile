@@ -145,7 +145,8 @@ build: cargo
 bench-build: cargo
 	@$(CARGO) build --release --workspace --bins
 
-# It replaces the server in $(BIN), until the next `make build`. `rustup component add llvm-tools` brings llvm-profdata.
+# It replaces the server in $(BIN), until the next `make build` or `make install`.
+# `rustup component add llvm-tools` brings llvm-profdata.
 PROFDATA ?= $(wildcard $(shell rustc --print target-libdir)/../bin/llvm-profdata)
 .PHONY: build-guided
 build-guided: python $(if $(NEW),,bench-build)
@@ -157,8 +158,8 @@ python:
 	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.10 or later' >&2; exit 1; }
 
 # A first build of the tests is much quicker without the means for a quick second one. INCREMENTAL=1 keeps those.
-ifndef INCREMENTAL
-TESTING := test lint doc root-test upgrade-test sanitize-quick troubleshooting-test
+ifneq ($(INCREMENTAL),1)
+TESTING := test lint doc bless fulldisk root-test upgrade-test sanitize-quick troubleshooting-test
 TESTING += differential-build differential redis-differential etcd-differential record
 $(TESTING): export CARGO_INCREMENTAL ?= 0
 $(TESTING): export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 2
@@ -547,7 +548,8 @@ deb: build
 	@$(CARGO) deb --version >/dev/null 2>&1 || { echo 'make: packages need cargo-deb: cargo install cargo-deb' >&2; exit 1; }
 	@rm -rf $(BIN)/package
 	@$(MAKE) --no-print-directory install DESTDIR=$(abspath $(BIN))/package PREFIX=/usr
-	@if [ -n '$(PROFDATA)' ] && command -v python3 >/dev/null; then $(MAKE) --no-print-directory build-guided; \
+	@if [ -n '$(PROFDATA)' ] && command -v python3 >/dev/null; then $(MAKE) --no-print-directory build-guided || \
+	{ echo 'make: the guided build has failed, so the package gets the plain server' >&2; $(MAKE) --no-print-directory build; }; \
 	else echo 'make: with python3 and `rustup component add llvm-tools`, the package would get a faster server' >&2; fi
 	@$(CARGO) deb --no-build -p apexkv
 	@$(CARGO) deb --no-build -p apexkv-chaos

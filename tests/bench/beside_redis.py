@@ -13,9 +13,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from paired import duration_text, folder, new_parser, parse, run_load
+from paired import duration_text, new_parser, parse, run_load
 from processes import Failure, output, require_programs, run_main, scratch_in
-from rounds import Sample, interleave, select, table
+from rounds import Sample, folder, interleave, select, table
 from stores import ApexKV, Redis, Store, slow_syncs, version
 
 OURS = "ApexKV"

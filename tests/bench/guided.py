@@ -10,8 +10,9 @@ import subprocess
 from pathlib import Path
 
 import command_costs
-from paired import folder
+import command_rows
 from processes import Failure, output, require_programs, run_main, scratch_in
+from rounds import folder
 from stores import ApexKV
 
 REQUESTS = [("redis", name) for name in ("set", "get", "incr", "lpush", "rpop", "hset", "zadd", "eval-sha", "mixed")]
@@ -19,7 +20,7 @@ REQUESTS += [("native", "set"), ("native", "get")]
 # Connections, the depth of their pipelines, and whether Redis clients go through a follower.
 SHAPES = [(1, 1, False), (64, 1, False), (8, 64, False), (16, 4, True)]
 # The other rows of `make bench-commands` show the gain of commands that the training lacks.
-ROWS = command_costs.ROWS[::2]
+ROWS = command_rows.ROWS[::2]
 PIPELINES_PER_ROW = 20
 
 
@@ -42,6 +43,10 @@ def send_requests(cluster: ApexKV, load: Path) -> None:
 
 
 def send_rows(cluster: ApexKV) -> None:
+    # The rows go to the first node.
+    if cluster.leader() != 0:
+        flags = cluster.nodes[0].command
+        output([*cluster.client, "transfer", flags[flags.index("--id") + 1]])
     server = command_costs.ApexKV(cluster)
     for row in ROWS:
         server.prepare(row)
