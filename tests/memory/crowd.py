@@ -27,7 +27,7 @@ from resp import command, script, transaction
 from shapes import COSTLY_SHAPES, SHAPES, Data, batches
 
 NODES = range(3)
-PARTS = ("calls", "mixes", "effects", "recovery")
+PARTS = ("calls", "mixes", "effects", "streams", "recovery")
 STATES = ("empty", "full")
 # For each manner of the clients: the seconds after which they close their connections. Only `read` reads replies.
 MANNERS = {"read": REPLY_SECONDS, "stall": 0.7, "hang-up": 0.1}
@@ -40,6 +40,8 @@ EFFECTS_TIMEOUT = 5
 BALLAST_DATABASE, BALLAST_KEY_BYTES, BALLAST_BATCH = command("SELECT 2"), 8_000, 64
 JOB_BYTES, WORKER_JOBS = 200 * KIB, 2
 COPIED_MEMBERS, COPIED_MEMBER_BYTES = 2_000, 200
+# The channel or key of the streams. The key leads the election `news`.
+NEWS, NEWS_MIB = b"news/leader", 12
 # More than the log retains, so that old segments are merged and a new node needs a snapshot.
 CHURN_MIB = 300
 
@@ -146,6 +148,15 @@ def own_writes(key: bytes) -> dict[str, tuple[str, Callable[[bytes], Request]]]:
     }
 
 
+def streams() -> Iterator[tuple[str, str, Request]]:
+    """The protocol, name and request of each call that is sent the later values of NEWS."""
+    yield "resp", "SUBSCRIBE", Request(command("SUBSCRIBE", NEWS))
+    yield "native", "WATCH", Request(native_frame(NATIVE["watch"], NEWS, bytes(25)))
+    for protocol in ("grpc", "json"):
+        yield protocol, "Watch", etcd_request(protocol, "Watch", {"create_request": {"key": NEWS}})
+        yield protocol, "Observe", etcd_request(protocol, "Observe", {"name": b"news"})
+
+
 class Crowd:
     def __init__(self, nodes: Nodes, options: argparse.Namespace, mib: int, pool: ThreadPoolExecutor) -> None:
         self.nodes, self.options, self.mib, self.pool = nodes, options, mib, pool
@@ -194,7 +205,7 @@ class Crowd:
         self.with_room(load)
         return requests
 
-    def send(self, clients: list[Client], workers: Sequence[Client] = ()) -> None:
+    def send(self, clients: list[Client], workers: Sequence[Client] = (), meanwhile: Callable[[], None] = lambda: None) -> None:
         self.fill()
         self.clients = clients
         # The workers come last, when the memory is shortest.
@@ -204,6 +215,7 @@ class Crowd:
         for client in everyone:
             if client.link:
                 client.link.begin(client.request)
+        meanwhile()
         list(self.pool.map(lambda client: client.finish(started), everyone))
         expect(all(client.outcome != "unanswered" for client in everyone), f"a client got no reply within {REPLY_SECONDS:.0f} s")
         self.wait_idle()
@@ -295,6 +307,18 @@ class Crowd:
         pipelines = batches(replacements, 1 + len(copies) // self.options.clients)
         self.send([Client("resp", leader, Request(b"".join(pipeline), calls=len(pipeline))) for pipeline in pipelines])
         self.read(command("DEL original", *copies))
+
+    def listeners(self, protocol: str, request: Request, role: str) -> None:
+        """The clients open a stream, and read none of the large values that follow."""
+        self.with_room(lambda: self.nodes.etcd("kv/put", key=NEWS, value=b"first"))
+        node = self.nodes.with_role(role)
+
+        def announce() -> None:
+            for _ in range(NEWS_MIB):
+                with contextlib.suppress(Refused, Unknown):
+                    self.nodes.redis(command("PUBLISH" if protocol == "resp" else "SET", NEWS, bytes(MIB)))
+
+        self.send([Client(protocol, node, request, "stall") for _ in range(self.options.clients)], meanwhile=announce)
 
     def many_workers(self, role: str) -> None:
         with self.workers(self.nodes.with_role(role), self.options.clients) as workers:
@@ -401,6 +425,9 @@ class Crowd:
                     self.step(f"each client pops a job [{role}]", functools.partial(self.many_workers, role))
                 if state == "empty":
                     self.step("each client replaces its own collection", self.own_copies)
+            if "streams" in parts:
+                for role, (protocol, name, request) in itertools.product(options.role or ROLES, streams()):
+                    self.step(f"no client reads its {protocol} {name} [{role}]", functools.partial(self.listeners, protocol, request, role))
         if "recovery" in parts:
             for action in (self.merge, self.replace_a_node, self.restart):
                 self.step(action.__name__.replace("_", " "), action)

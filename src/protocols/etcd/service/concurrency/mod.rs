@@ -108,4 +108,8 @@ impl Call for RecipeCall {
     fn cancel(&mut self) -> bool {
         false
     }
+
+    fn is_evicted(&self) -> bool {
+        matches!(&self.stage, Stage::Running(recipe) if recipe.is_evicted())
+    }
 }

@@ -71,6 +71,10 @@ fn read(sender: &Sender, queue: &Queue) -> Result<Phase, Status> {
 }
 
 impl Recipe for Observer {
+    fn is_evicted(&self) -> bool {
+        matches!(&self.phase, Phase::Watching(changes) if changes.is_evicted())
+    }
+
     fn poll(&mut self, now: Instant) -> Result<Step, Status> {
         loop {
             if let Some(event) = self.unsent.pop_front() {

@@ -1,7 +1,6 @@
 //! What all recipes share.
 
 use crate::protocols::etcd::call::{ReplyMessage, Step};
-use crate::protocols::etcd::messages::RangeResponse;
 use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::grants::account::LASTING_SHORTAGE;
@@ -14,6 +13,11 @@ use std::time::Instant;
 pub(super) trait Recipe {
     /// As [`Call::poll`](crate::protocols::etcd::call::Call::poll).
     fn poll(&mut self, now: Instant) -> Result<Step, Status>;
+
+    /// As [`Call::is_evicted`](crate::protocols::etcd::call::Call::is_evicted).
+    fn is_evicted(&self) -> bool {
+        false
+    }
 }
 
 /// Decodes the reply to a step.
@@ -22,7 +26,7 @@ pub(super) fn parse<M: prost::Message + Default>(reply: &ReplyMessage) -> Result
 }
 
 /// Like [`parse`], for the reply with the leader's value, which is then encoded again. A read soon gets its turn.
-pub(super) fn parse_leader(reply: &ReplyMessage) -> Result<RangeResponse, Status> {
+pub(super) fn parse_leader<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
     step::cover(Claim::Read, 2 * reply.bytes.len(), LASTING_SHORTAGE).map_err(|_| Status::TOO_MANY_REQUESTS)?;
     parse(reply)
 }
