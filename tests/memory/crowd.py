@@ -41,7 +41,7 @@ BALLAST_DATABASE, BALLAST_KEY_BYTES, BALLAST_BATCH = command("SELECT 2"), 8_000,
 JOB_BYTES, WORKER_JOBS = 200 * KIB, 2
 COPIED_MEMBERS, COPIED_MEMBER_BYTES = 2_000, 200
 # The channel or key of the streams. The key leads the election `news`.
-NEWS, NEWS_MIB = b"news/leader", 12
+NEWS, NEWS_MIB = b"news/leader", 30
 # More than the log retains, so that old segments are merged and a new node needs a snapshot.
 CHURN_MIB = 300
 
