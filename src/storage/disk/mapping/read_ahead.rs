@@ -6,7 +6,8 @@
 //!
 //! Several misses in one *window* of a file reveal a scan. Their order does not matter, because the order of the keys
 //! is rarely the order in the files. The window is then read whole, and the reads that continue from there are left to
-//! the kernel.
+//! the kernel. A scan for which the kernel reads ahead already has too few misses for that. It shows as a miss after
+//! many reads that lie close together.
 //!
 //! `MADV_RANDOM` is no alternative. Since Linux 6.4, reading a page of such a map does not count as using the page, so
 //! each merge would evict the hottest values.
@@ -23,6 +24,8 @@ const MISSES_PER_WINDOW: u8 = 8;
 const REQUEST_BYTES_MAX: usize = 128 << 10;
 /// A scan may jump this far, as it does between an element and the header of the element's record.
 const SCAN_STEP_MAX: usize = 1 << 20;
+/// A miss after this many such steps in a row belongs to a scan.
+const SCAN_STEPS_MIN: u64 = 256;
 /// A thread requests pages for this many reads after a miss. So many needless requests cost about as much as one
 /// needless read-ahead.
 const REQUESTS_AFTER_MISS: u64 = 1_024;
@@ -76,11 +79,20 @@ pub(super) struct ReadAhead {
     blocks_read: u64,
     /// The address of the last read that belonged to a scan.
     scan_address: Option<usize>,
+    /// The address of the last other read, and how many reads in a row have been a scan's step apart at most.
+    last_address: usize,
+    short_steps: u64,
 }
 
 impl ReadAhead {
     pub(super) const fn new() -> ReadAhead {
-        ReadAhead { reads_since_miss: REQUESTS_AFTER_MISS - REQUESTS_AT_START, blocks_read: 0, scan_address: None }
+        ReadAhead {
+            reads_since_miss: REQUESTS_AFTER_MISS - REQUESTS_AT_START,
+            blocks_read: 0,
+            scan_address: None,
+            last_address: 0,
+            short_steps: 0,
+        }
     }
 
     /// Prepares the read of a range of `file`.
@@ -94,6 +106,8 @@ impl ReadAhead {
             self.scan_address = Some(address);
             return;
         }
+        self.short_steps = if self.last_address.abs_diff(address) <= SCAN_STEP_MAX { self.short_steps + 1 } else { 0 };
+        self.last_address = address;
         self.reads_since_miss += 1;
         if self.reads_since_miss <= REQUESTS_AFTER_MISS {
             request_in_steps(file, range.clone());
@@ -105,7 +119,7 @@ impl ReadAhead {
         self.reads_since_miss = 0;
         // An earlier read may have caused the miss. In a scan, that read was probably in this window too.
         let window = range.start / WINDOW_BYTES * WINDOW_BYTES;
-        let is_scan = misses.add(file_address + window);
+        let is_scan = self.short_steps >= SCAN_STEPS_MIN || misses.add(file_address + window);
         if is_scan {
             self.scan_address = Some(address);
             request_in_steps(file, window..window + WINDOW_BYTES);

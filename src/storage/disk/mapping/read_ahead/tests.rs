@@ -153,6 +153,17 @@ fn a_scan_in_either_direction_is_soon_left_to_the_kernel() {
 }
 
 #[test]
+fn a_scan_that_begins_in_cached_pages_is_left_to_the_kernel_too() {
+    for cached_pages in [1, 10, 100] {
+        let file = ColdFile::new();
+        file.cached.borrow_mut().extend(0..cached_pages);
+        // Each fault reads more of these values than a thread requests after a miss.
+        file.read((0..FILE_BYTES).step_by(100).map(|start| start..start + 100));
+        assert!((file.requests.get() as u64) < 2 * REQUESTS_AFTER_MISS, "{} requests", file.requests.get());
+    }
+}
+
+#[test]
 fn a_scan_may_return_to_the_header_of_the_record_before_each_element() {
     let file = ColdFile::larger_than_memory();
     file.read((0..VALUES).flat_map(|number| [value(number / 700 * 700), value(number)]));
