@@ -45,8 +45,7 @@ def send_requests(cluster: ApexKV, load: Path) -> None:
 def send_rows(cluster: ApexKV) -> None:
     # The rows go to the first node.
     if cluster.leader() != 0:
-        flags = cluster.nodes[0].command
-        output([*cluster.client, "transfer", flags[flags.index("--id") + 1]])
+        output([*cluster.client, "transfer", cluster.peers[0]])
     server = command_costs.ApexKV(cluster)
     for row in ROWS:
         server.prepare(row)

@@ -1,29 +1,35 @@
 //! Waits for keys to change, with a watch stream of its own.
 
-use super::recipe::{outwaits, parse, parse_leader};
-use crate::protocols::etcd::call::{Call, Step};
+use super::recipe::{MEMORY_RETRY, malformed, outwaits};
+use crate::protocols::etcd::call::{Call, ReplyMessage, Step};
 use crate::protocols::etcd::messages::{Event, RequestUnion, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::protocols::etcd::service::unary::Sender;
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::protocols::etcd::watch::WatchCall;
-use crate::runtime::grants::step::FREE_STEP_BYTES;
+use crate::runtime::grants::step::{FREE_STEP_BYTES, poll_cover};
 use apexkv_client::user::Need;
-use prost::Message as _;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost::{DecodeError, Message as _};
 use std::sync::Arc;
 use std::time::Instant;
+
+/// The tag of [`WatchResponse::events`].
+const EVENTS_TAG: u32 = 11;
 
 pub(super) struct Changes {
     call: Box<WatchCall>,
     sender: Sender,
-    /// The last events count in the budget of watches until the next poll, by which time they have been sent.
-    reservation: Option<Box<dyn Send>>,
+    /// It counts in the budget of watches until the poll after its last event. By then, that event has been sent.
+    message: Option<ReplyMessage>,
+    /// Events are decoded one at a time, because they then take many times their encoded size.
+    decoded_bytes: usize,
 }
 
 /// The result of [`Changes::poll`].
 pub(super) enum Change {
     /// As [`Step::Pending`].
     Pending(Option<Instant>),
-    Events(Vec<Event>),
+    Event(Box<Event>),
     /// A watch is compacted, or the node has fallen behind, so the keys must be read again.
     Unknown,
 }
@@ -36,7 +42,7 @@ impl Changes {
         for request in requests {
             call.receive(WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) }.encode_to_vec());
         }
-        Ok(Changes { call, sender: sender.clone(), reservation: None })
+        Ok(Changes { call, sender: sender.clone(), message: None, decoded_bytes: 0 })
     }
 
     pub(super) fn is_evicted(&self) -> bool {
@@ -44,16 +50,25 @@ impl Changes {
     }
 
     pub(super) fn poll(&mut self, now: Instant) -> Result<Change, Status> {
-        self.reservation = None;
         loop {
-            let message = match self.call.poll(now) {
-                Step::Pending(time) => return Ok(Change::Pending(time)),
-                Step::End(status) if outwaits(&self.sender, &status) => return Ok(Change::Unknown),
-                Step::End(status) => return Err(status),
-                Step::Message(message) => message,
+            self.message.take_if(|message| self.decoded_bytes == message.bytes.len());
+            let Some(message) = &self.message else {
+                self.message = match self.call.poll(now) {
+                    Step::Pending(time) => return Ok(Change::Pending(time)),
+                    Step::End(status) if outwaits(&self.sender, &status) => return Ok(Change::Unknown),
+                    Step::End(status) => return Err(status),
+                    Step::Message(message) => Some(message),
+                };
+                self.decoded_bytes = 0;
+                continue;
             };
-            let is_large = message.bytes.len() > FREE_STEP_BYTES;
-            let reply: WatchResponse = if is_large { parse_leader(&message)? } else { parse(&message)? };
+            let fields = through_first_event(&message.bytes[self.decoded_bytes..]).map_err(malformed)?;
+            // An observer encodes the event again.
+            if fields.len() > FREE_STEP_BYTES && !poll_cover(2 * fields.len()) {
+                return Ok(if self.is_evicted() { Change::Unknown } else { Change::Pending(Some(now + MEMORY_RETRY)) });
+            }
+            self.decoded_bytes += fields.len();
+            let mut reply = WatchResponse::decode(fields).map_err(malformed)?;
             if reply.compact_revision > 0 {
                 return Ok(Change::Unknown);
             }
@@ -63,10 +78,22 @@ impl Changes {
             if reply.canceled {
                 return Err(Status::new(Code::Unknown, reply.cancel_reason));
             }
-            if !reply.events.is_empty() {
-                self.reservation = message.reservation;
-                return Ok(Change::Events(reply.events));
+            if let Some(event) = reply.events.pop() {
+                return Ok(Change::Event(Box::new(event)));
             }
         }
     }
+}
+
+/// Returns the fields of a [`WatchResponse`] up to the end of the first event, or all fields if it has none.
+fn through_first_event(fields: &[u8]) -> Result<&[u8], DecodeError> {
+    let mut rest = fields;
+    while !rest.is_empty() {
+        let (tag, wire_type) = decode_key(&mut rest)?;
+        skip_field(wire_type, tag, &mut rest, DecodeContext::default())?;
+        if tag == EVENTS_TAG {
+            break;
+        }
+    }
+    Ok(&fields[..fields.len() - rest.len()])
 }

@@ -25,10 +25,8 @@ use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step::{FREE_STEP_BYTES, poll_cover};
-use recipe::Recipe;
-use std::time::{Duration, Instant};
-
-const MEMORY_RETRY: Duration = Duration::from_millis(20);
+use recipe::{MEMORY_RETRY, Recipe};
+use std::time::Instant;
 
 /// Starts a call of these services. Its request follows.
 pub(super) fn open(mut sender: Sender, method: Method) -> Box<dyn Call> {

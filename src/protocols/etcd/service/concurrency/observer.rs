@@ -5,14 +5,12 @@ use super::queue::Queue;
 use super::recipe::{Recipe, outwaits, parse_leader};
 use crate::protocols::etcd::call::{Method, Step};
 use crate::protocols::etcd::messages::{
-    Event, EventType, KeyValue, LeaderRequest, LeaderResponse, RangeResponse, ResponseHeader, WatchCreateRequest,
-    decode,
+    EventType, KeyValue, LeaderRequest, LeaderResponse, RangeResponse, ResponseHeader, WatchCreateRequest, decode,
 };
 use crate::protocols::etcd::service::job::message;
 use crate::protocols::etcd::service::unary::{Sender, Unary, UnaryStep};
 use crate::protocols::etcd::status::Status;
 use prost::Message as _;
-use std::collections::VecDeque;
 use std::time::Instant;
 
 pub(super) struct Observer {
@@ -23,7 +21,6 @@ pub(super) struct Observer {
     header: ResponseHeader,
     /// The key that was sent last, without its value.
     leader: Option<KeyValue>,
-    unsent: VecDeque<Event>,
 }
 
 enum Phase {
@@ -36,7 +33,7 @@ impl Observer {
     pub(super) fn new(sender: Sender, request: &[u8]) -> Result<Observer, Status> {
         let queue = Queue::named(&decode::<LeaderRequest>(request)?.name);
         let phase = read(&sender, &queue)?;
-        Ok(Observer { sender, queue, phase, header: ResponseHeader::default(), leader: None, unsent: VecDeque::new() })
+        Ok(Observer { sender, queue, phase, header: ResponseHeader::default(), leader: None })
     }
 
     fn watch(&self, first: Option<&KeyValue>) -> Result<Phase, Status> {
@@ -56,7 +53,6 @@ impl Observer {
     }
 
     fn read_again(&mut self) -> Result<(), Status> {
-        self.unsent.clear();
         self.phase = read(&self.sender, &self.queue)?;
         Ok(())
     }
@@ -77,23 +73,21 @@ impl Recipe for Observer {
 
     fn poll(&mut self, now: Instant) -> Result<Step, Status> {
         loop {
-            if let Some(event) = self.unsent.pop_front() {
-                let is_put = event.r#type == i32::from(EventType::Put);
-                let kv = event.kv.unwrap_or_default();
-                // The first key of an empty queue leads.
-                let is_leader = self.leader.as_ref().is_none_or(|leader| leader.key == kv.key);
-                if is_leader && is_put {
-                    return Ok(self.send(kv));
-                }
-                if is_leader {
-                    self.read_again()?;
-                }
-                continue;
-            }
             match &mut self.phase {
                 Phase::Watching(changes) => match changes.poll(now)? {
                     Change::Pending(time) => return Ok(Step::Pending(time)),
-                    Change::Events(events) => self.unsent = events.into(),
+                    Change::Event(event) => {
+                        let is_put = event.r#type == i32::from(EventType::Put);
+                        let kv = event.kv.unwrap_or_default();
+                        // The first key of an empty queue leads.
+                        let is_leader = self.leader.as_ref().is_none_or(|leader| leader.key == kv.key);
+                        if is_leader && is_put {
+                            return Ok(self.send(kv));
+                        }
+                        if is_leader {
+                            self.read_again()?;
+                        }
+                    }
                     Change::Unknown => self.read_again()?,
                 },
                 Phase::Reading(call) => {

@@ -1,13 +1,17 @@
 //! What all recipes share.
 
 use crate::protocols::etcd::call::{ReplyMessage, Step};
+use crate::protocols::etcd::messages::RangeResponse;
 use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step;
 use crate::runtime::memory::Claim;
 use std::sync::atomic::Ordering::SeqCst;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// A call that lacks memory tries again after this time.
+pub(super) const MEMORY_RETRY: Duration = Duration::from_millis(20);
 
 /// The steps that answer a request. Dropping it abandons them.
 pub(super) trait Recipe {
@@ -22,11 +26,15 @@ pub(super) trait Recipe {
 
 /// Decodes the reply to a step.
 pub(super) fn parse<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
-    M::decode(&reply.bytes[..]).map_err(|error| Status::new(Code::Internal, format!("a reply is malformed: {error}")))
+    M::decode(&reply.bytes[..]).map_err(malformed)
+}
+
+pub(super) fn malformed(error: prost::DecodeError) -> Status {
+    Status::new(Code::Internal, format!("a reply is malformed: {error}"))
 }
 
 /// Like [`parse`], for the reply with the leader's value, which is then encoded again. A read soon gets its turn.
-pub(super) fn parse_leader<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
+pub(super) fn parse_leader(reply: &ReplyMessage) -> Result<RangeResponse, Status> {
     step::cover(Claim::Read, 2 * reply.bytes.len(), LASTING_SHORTAGE).map_err(|_| Status::TOO_MANY_REQUESTS)?;
     parse(reply)
 }
