@@ -215,8 +215,10 @@ class Crowd:
         for client in everyone:
             if client.link:
                 client.link.begin(client.request)
-        meanwhile()
-        list(self.pool.map(lambda client: client.finish(started), everyone))
+        try:
+            meanwhile()
+        finally:
+            list(self.pool.map(lambda client: client.finish(started), everyone))
         expect(all(client.outcome != "unanswered" for client in everyone), f"a client got no reply within {REPLY_SECONDS:.0f} s")
         self.wait_idle()
 
@@ -313,10 +315,21 @@ class Crowd:
         self.with_room(lambda: self.nodes.etcd("kv/put", key=NEWS, value=b"first"))
         node = self.nodes.with_role(role)
 
+        def open_streams() -> int:
+            if protocol != "resp":
+                return self.nodes.metrics(node)["watches"]
+            return int(self.nodes.ask("resp", node, Request(command("PUBSUB NUMSUB", NEWS))).rsplit(b":")[-1])
+
         def announce() -> None:
+            # A full node may refuse streams and values.
+            if self.state == "empty":
+                self.nodes.scratch.wait_for("all streams", lambda: open_streams() >= self.options.clients)
+            taken = 0
             for _ in range(NEWS_MIB):
                 with contextlib.suppress(Refused, Unknown):
                     self.nodes.redis(command("PUBLISH" if protocol == "resp" else "SET", NEWS, bytes(MIB)))
+                    taken += 1
+            expect(taken == NEWS_MIB or self.state == "full", f"the stalled clients leave room for only {taken} values")
 
         self.send([Client(protocol, node, request, "stall") for _ in range(self.options.clients)], meanwhile=announce)
 

@@ -158,6 +158,26 @@ fn an_observer_sees_each_value_of_each_leader() {
 }
 
 #[test]
+fn an_observer_follows_large_values_and_each_event_of_a_revision() {
+    let etcd = Etcd::new(1).start();
+    let mut client = etcd.gateway(0);
+    let put = |key: &str, value: &str| json!({"key": encode(key), "value": encode(value)});
+    call(&mut client, "kv/put", &put("l/z", "first"));
+    let mut observer = etcd.gateway(0).stream("election/observe", &[json!({"name": encode("l")})]).expect("a stream");
+    let mut expect = |value: &str| assert_eq!(observer.receive().expect("a reply")["kv"]["value"], encode(value));
+    expect("first");
+    for length in [1, 100_000, 2] {
+        // The deletion of the leader is the second event.
+        call(&mut client, "kv/put", &put("l/a", "waits"));
+        call(&mut client, "kv/deleterange", &json!({"key": encode("l/"), "range_end": encode("l0")}));
+        for value in ["x".repeat(length), "y".repeat(length)] {
+            call(&mut client, "kv/put", &put("l/z", &value));
+            expect(&value);
+        }
+    }
+}
+
+#[test]
 fn a_call_that_was_repeated_meanwhile_writes_the_key_again_before_it_succeeds() {
     let etcd = with_leases();
     let mut client = etcd.gateway(0);
