@@ -314,6 +314,8 @@ class Crowd:
         """The clients open a stream, and read none of the large values that follow."""
         self.with_room(lambda: self.nodes.etcd("kv/put", key=NEWS, value=b"first"))
         node = self.nodes.with_role(role)
+        # A full node of 256 MiB admits under 300 connections, and the writer needs one.
+        count = self.options.clients if self.state == "empty" else self.options.clients // 2
 
         def open_streams() -> int:
             if protocol != "resp":
@@ -323,7 +325,7 @@ class Crowd:
         def announce() -> None:
             # A full node may refuse streams and values.
             if self.state == "empty":
-                self.nodes.scratch.wait_for("all streams", lambda: open_streams() >= self.options.clients)
+                self.nodes.scratch.wait_for("all streams", lambda: open_streams() >= count)
             taken = 0
             for _ in range(NEWS_MIB):
                 with contextlib.suppress(Refused, Unknown):
@@ -331,7 +333,7 @@ class Crowd:
                     taken += 1
             expect(taken == NEWS_MIB or self.state == "full", f"the stalled clients leave room for only {taken} values")
 
-        self.send([Client(protocol, node, request, "stall") for _ in range(self.options.clients)], meanwhile=announce)
+        self.send([Client(protocol, node, request, "stall") for _ in range(count)], meanwhile=announce)
 
     def many_workers(self, role: str) -> None:
         with self.workers(self.nodes.with_role(role), self.options.clients) as workers:
