@@ -162,3 +162,30 @@ fn an_entry_that_a_majority_never_had_is_not_lost() {
         "two of three had it"
     );
 }
+
+/// The decision of a node that has lost its last entry. The other voters lack that entry: the intact logs end at
+/// `lasts`, and the other nodes have lost their files under `floors`.
+fn decide_beside_floors(lasts: &[u64], floors: &[u64]) -> RepairDecision {
+    let mut asked = inquiry((lasts.len() + floors.len()) as u32);
+    let intact = lasts.iter().map(|last| (status(true, true, *last), MissingReason::Other));
+    let emptied = floors.iter().map(|floor| (status(true, false, *floor), MissingReason::Damaged));
+    for (peer, (status, why)) in (2..).zip(intact.chain(emptied)) {
+        asked.stands(NodeId(peer), status);
+        asked.lacks(NodeId(peer), 9, 9, why);
+    }
+    asked.decide(Some(LAST), &wanted(9, 9), false, false)
+}
+
+#[test]
+fn a_node_waits_if_the_others_can_elect_a_leader_despite_their_vote_floors() {
+    let electable: [(&[u64], &[u64]); 4] = [(&[8], &[4]), (&[8], &[8]), (&[3, 8], &[5, 9]), (&[8], &[4, 8, 9])];
+    for (lasts, floors) in electable {
+        let decision = decide_beside_floors(lasts, floors);
+        assert!(matches!(decision, RepairDecision::Wait(_)), "{lasts:?} and {floors:?}: {decision:?}");
+    }
+    let stuck: [(&[u64], &[u64]); 4] = [(&[8], &[9]), (&[], &[4, 4]), (&[3, 8], &[9, 9]), (&[8], &[4, 9, 9])];
+    for (lasts, floors) in stuck {
+        let decision = decide_beside_floors(lasts, floors);
+        assert_eq!(decision, RepairDecision::Refuse { index: 9 }, "{lasts:?} and {floors:?}");
+    }
+}
