@@ -189,3 +189,14 @@ fn a_node_waits_if_the_others_can_elect_a_leader_despite_their_vote_floors() {
         assert_eq!(decision, RepairDecision::Refuse { index: 9 }, "{lasts:?} and {floors:?}");
     }
 }
+
+#[test]
+fn a_node_waits_if_a_refill_has_begun_between_two_replies() {
+    let mut asked = inquiry(2);
+    asked.stands(NodeId(2), status(true, true, 8));
+    asked.lacks(NodeId(2), 9, 9, MissingReason::Other);
+    asked.stands(NodeId(3), DataStatus { last: EntryId { term: 3, index: 9 }, ..status(true, false, 0) });
+    asked.lacks(NodeId(3), 9, 9, MissingReason::Damaged);
+    let expected = RepairDecision::Wait("entry 9; not yet refilled, or forked: node-3".to_owned());
+    assert_eq!(asked.decide(Some(LAST), &wanted(9, 9), false, false), expected);
+}
