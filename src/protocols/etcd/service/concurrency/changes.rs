@@ -1,6 +1,6 @@
 //! Waits for keys to change, with a watch stream of its own.
 
-use super::recipe::{MEMORY_RETRY, malformed, outwaits};
+use super::recipe::{Shortage, malformed, outwaits};
 use crate::protocols::etcd::call::{Call, ReplyMessage, Step};
 use crate::protocols::etcd::messages::{Event, RequestUnion, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::protocols::etcd::service::unary::Sender;
@@ -23,6 +23,7 @@ pub(super) struct Changes {
     message: Option<ReplyMessage>,
     /// Events are decoded one at a time, because they then take many times their encoded size.
     decoded_bytes: usize,
+    shortage: Shortage,
 }
 
 /// The result of [`Changes::poll`].
@@ -42,7 +43,7 @@ impl Changes {
         for request in requests {
             call.receive(WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) }.encode_to_vec());
         }
-        Ok(Changes { call, sender: sender.clone(), message: None, decoded_bytes: 0 })
+        Ok(Changes { call, sender: sender.clone(), message: None, decoded_bytes: 0, shortage: Shortage::default() })
     }
 
     pub(super) fn is_evicted(&self) -> bool {
@@ -65,8 +66,9 @@ impl Changes {
             let fields = through_first_event(&message.bytes[self.decoded_bytes..]).map_err(malformed)?;
             // An observer encodes the event again.
             if fields.len() > FREE_STEP_BYTES && !poll_cover(2 * fields.len()) {
-                return Ok(if self.is_evicted() { Change::Unknown } else { Change::Pending(Some(now + MEMORY_RETRY)) });
+                return Ok(Change::Pending(Some(self.shortage.next_try(now)?)));
             }
+            self.shortage.end();
             self.decoded_bytes += fields.len();
             let mut reply = WatchResponse::decode(fields).map_err(malformed)?;
             if reply.compact_revision > 0 {

@@ -23,9 +23,8 @@ mod single;
 use crate::protocols::etcd::call::{Call, Method, Step};
 use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step::{FREE_STEP_BYTES, poll_cover};
-use recipe::{MEMORY_RETRY, Recipe};
+use recipe::{Recipe, Shortage};
 use std::time::Instant;
 
 /// Starts a call of these services. Its request follows.
@@ -34,14 +33,14 @@ pub(super) fn open(mut sender: Sender, method: Method) -> Box<dyn Call> {
         // The replies to the steps are decoded here, so they must arrive whole.
         *is_grpc = false;
     }
-    Box::new(RecipeCall { method, step_bytes: 0, starved_since: None, stage: Stage::Open(sender) })
+    Box::new(RecipeCall { method, step_bytes: 0, shortage: Shortage::default(), stage: Stage::Open(sender) })
 }
 
 struct RecipeCall {
     method: Method,
     /// The memory that a poll may take, to start the next KV call.
     step_bytes: usize,
-    starved_since: Option<Instant>,
+    shortage: Shortage,
     stage: Stage,
 }
 
@@ -90,12 +89,10 @@ impl Call for RecipeCall {
         let step = match &mut self.stage {
             Stage::Open(_) => Ok(Step::Pending(None)),
             Stage::Running(_) if self.step_bytes > FREE_STEP_BYTES && !poll_cover(self.step_bytes) => {
-                // Its key could win meanwhile, and the client would never know.
-                let is_late = now >= *self.starved_since.get_or_insert(now) + LASTING_SHORTAGE;
-                if is_late { Err(Status::TOO_MANY_REQUESTS) } else { Ok(Step::Pending(Some(now + MEMORY_RETRY))) }
+                self.shortage.next_try(now).map(|time| Step::Pending(Some(time)))
             }
             Stage::Running(recipe) => {
-                self.starved_since = None;
+                self.shortage.end();
                 recipe.poll(now)
             }
             Stage::Ended(status) => Err(status.clone()),

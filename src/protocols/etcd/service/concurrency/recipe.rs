@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 /// A call that lacks memory tries again after this time.
-pub(super) const MEMORY_RETRY: Duration = Duration::from_millis(20);
+const MEMORY_RETRY: Duration = Duration::from_millis(20);
 
 /// The steps that answer a request. Dropping it abandons them.
 pub(super) trait Recipe {
@@ -44,4 +44,42 @@ pub(super) fn outwaits(sender: &Sender, status: &Status) -> bool {
     let Origin::Client { requires_leader, leaves_at, .. } = sender.origin else { return false };
     let is_passing = *status == Status::TIMED_OUT || (*status == Status::NO_LEADER && !requires_leader);
     is_passing && sender.services.standing() < leaves_at && !sender.services.node().is_stopping.load(SeqCst)
+}
+
+/// A call's wait for memory. The wait is bounded, because the lock or the leader may change meanwhile, and the client
+/// would never know.
+#[derive(Default)]
+pub(super) struct Shortage {
+    since: Option<Instant>,
+}
+
+impl Shortage {
+    /// Returns when to ask for the memory again. Fails if the shortage lasts.
+    pub(super) fn next_try(&mut self, now: Instant) -> Result<Instant, Status> {
+        let since = *self.since.get_or_insert(now);
+        if now >= since + LASTING_SHORTAGE {
+            return Err(Status::TOO_MANY_REQUESTS);
+        }
+        Ok(now + MEMORY_RETRY)
+    }
+
+    pub(super) fn end(&mut self) {
+        self.since = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unbroken_shortage_ends_a_call() {
+        let start = Instant::now();
+        let later = start + LASTING_SHORTAGE;
+        let mut shortage = Shortage::default();
+        assert_eq!(shortage.next_try(start), Ok(start + MEMORY_RETRY));
+        shortage.end();
+        assert_eq!(shortage.next_try(later), Ok(later + MEMORY_RETRY));
+        assert_eq!(shortage.next_try(later + LASTING_SHORTAGE), Err(Status::TOO_MANY_REQUESTS));
+    }
 }
