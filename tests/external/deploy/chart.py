@@ -71,15 +71,35 @@ def check_jobs_and_alerts(template: Command) -> None:
     expect("the longest name fits all Jobs", [len(name) <= (63 if kind == "Job" else 52) for kind, name in jobs], [True] * 6)
 
 
+def images_at(event: str, command: Command) -> set[str]:
+    """The repositories of the images that Helm starts at an install or an upgrade."""
+    images = set()
+    for document in output(command).split("\n---\n"):
+        hook = re.search(r"(?m)^    helm.sh/hook: (.*)", document)
+        if not hook or event in hook[1]:
+            images.update(re.findall(r' image: "(.*):', document))
+    return images
+
+
+def check_images(template: Command) -> None:
+    for values in ("replicas=3", "tls.source=none", "tls.source=cert-manager", "existingSecret=ours,archiver.enabled=true"):
+        expect(f"an install with {values} needs only our image", images_at("install", [*template, "--set", values]), {"apexkv"})
+    setup = [*template, "--set=rollout.image=jobs:1", "--show-only=templates/setup.yaml"]
+    expect("an upgrade has the guards", images_at("upgrade", [*setup, "--is-upgrade"]), {"jobs"})
+    for values in ("generateSecrets=true", "users.shop.admin=true", "restore.existingClaim=old"):
+        expect(f"an install with {values} has the setup Job", "jobs" in images_at("install", [*setup, "--set", values]), True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--helm", default="helm", metavar="PROGRAM")
     helm = parser.parse_args().helm
     for source in ("secret", "cert-manager", "none"):
-        for values in ("replicas=1,rollout.enabled=false", EVERYTHING):
+        for values in ("replicas=3", "replicas=1,rollout.enabled=false", EVERYTHING):
             output([helm, "lint", "--strict", "--kube-version=1.34.0", CHART, "--set", f"tls.source={source},{values}"])
     template = [helm, "template", "apexkv", "--kube-version=1.34.0", CHART]
     check_nodes(template)
+    check_images(template)
     check_jobs_and_alerts(template)
     for values, reason in REFUSALS.items():
         expect_refusal(values, [*template, "--set", values], reason)

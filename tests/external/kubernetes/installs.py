@@ -117,6 +117,25 @@ def generated(release: Release) -> None:
     check_renewal(release)
 
 
+def plain(release: Release) -> None:
+    """The default values, on a machine that lacks the image of the Jobs."""
+    values = "rollout.image=localhost/missing:1"
+    release.install_by_hand(values)
+    release.wait_for_voters()
+    release.fill()
+    specs = [pod["spec"] for pod in release.get("pods")["items"]]
+    images = {container["image"] for spec in specs for container in spec["containers"] + spec.get("initContainers", [])}
+    release.expect("an install needs only our image", {name.split(":")[0] for name in images}, {"apexkv"})
+
+    release.uninstall()
+    release.install(values, WAIT)
+    release.expect("Helm can wait until the Service leads to a node", any(map(is_ready, release.pods())))
+    release.expect_intact("a reinstall keeps the data")
+
+    release.expect_refusal("another name", lambda: release.install("fullnameOverride=other"), "set fullnameOverride=apexkv")
+    release.expect_refusal("another size", lambda: release.install("replicas=1"), "set replicas=3")
+
+
 def single(release: Release) -> None:
     release.has_tls = False
     release.install(f"{GENERATE},{SHOP},replicas=1,tls.source=none,podLabels.team=a,tolerations[0].operator=Exists", WAIT)

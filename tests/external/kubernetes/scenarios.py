@@ -73,6 +73,8 @@ def main() -> None:
         "repair": upgrades.repair,
         "dead-node": upgrades.dead_node,
         "gitops": upgrades.gitops,
+        "plain": installs.plain,
+        "plain-gitops": upgrades.plain_gitops,
         "single": installs.single,
         "cert-manager": installs.cert_manager,
         "image": installs.image,

@@ -108,6 +108,9 @@ def dead_node(release: Release) -> None:
     signal_node(release, 1, "SIGCONT")
     release.finish(helm)
     release.expect("it goes on when the node is back", release.uids() & before, set())
+    before = release.uids()
+    release.sh(f"helm rollback apexkv --timeout=10m {WAIT}")
+    release.expect("a rollback to a plain install replaces all pods", release.uids() & before, set())
 
 
 def wait_for_crashes(release: Release, count: int) -> None:
@@ -142,11 +145,11 @@ def sync(release: Release, values: str) -> None:
     render = f"helm template apexkv {CHART} --set '{SMALL},{values}'"
     rendered = release.sh(f"{render} | kubectl create --dry-run=client -o 'jsonpath={{@}}{{\"\\n\"}}' -f -")
 
-    def objects(hook: str) -> list[Object]:
+    def objects(event: str) -> list[Object]:
         parsed = map(json.loads, rendered.splitlines())
-        return [item for item in parsed if item["metadata"].get("annotations", {}).get("helm.sh/hook", "") == hook]
+        return [item for item in parsed if event in item["metadata"].get("annotations", {}).get("helm.sh/hook", "").split(",")]
 
-    hooks = objects("pre-install,pre-upgrade")
+    hooks = objects("pre-upgrade")
     release.sh("kubectl replace --force -f -", "\n".join(map(json.dumps, hooks)))
     job = next(f"job/{item['metadata']['name']}" for item in hooks if item["kind"] == "Job")
     release.wait("the setup", lambda: release.get(job)["status"].get("conditions"))
@@ -168,6 +171,19 @@ def gitops(release: Release) -> None:
     release.expect_intact("a sync back repairs the crashing pod", "shop")
     release.expect_refusal("another name", lambda: sync(release, f"{values},fullnameOverride=other"), "set fullnameOverride=apexkv")
     release.expect_refusal("another size", lambda: sync(release, f"{values},replicas=1"), "set replicas=3")
+
+
+def plain_gitops(release: Release) -> None:
+    """Each sync looks like an install that asks for no Job, but needs the guards and the rollout."""
+    values = "replicas=1"
+    release.create_secret(release.install(values, "--dry-run=client"))
+    sync(release, f"{values},{BROKEN}")
+    wait_for_crashes(release, 1)
+    sync(release, values)
+    release.wait_ready(1)
+    release.fill()
+    release.expect_intact("a sync repairs the crashing pod")
+    release.expect_refusal("another name", lambda: sync(release, f"{values},fullnameOverride=other"), "set fullnameOverride=apexkv")
 
 
 def resize(release: Release) -> None:

@@ -117,6 +117,7 @@ rollout:
   # none, and nothing then refuses a new name or issuer.
   enabled: true
   # The values below apply to all Jobs of the chart. Their image needs the commands of BusyBox, and curl 7.76 or later.
+  # `helm install` needs this image only for generateSecrets, users or restore.
   image: curlimages/curl:8.11.1
   # A Job goes on for this long, also after Helm's --timeout.
   deadlineSeconds: 3600

@@ -1,5 +1,11 @@
 {{/* The Jobs decide whatever depends on the cluster's state, because Argo CD renders the chart without a cluster. */}}
 
+{{/* Empty unless this is an install whose values ask for no Job. Such an install must not need rollout.image. */}}
+{{- define "apexkv.isPlainInstall" -}}
+{{- $asksForJobs := or .Values.generateSecrets (include "apexkv.users" . | fromJson) (.Values.restore).existingClaim -}}
+{{- if and .Release.IsInstall (not $asksForJobs) }}true{{ end -}}
+{{- end -}}
+
 {{/* It changes with the values and the chart, and under Helm with each upgrade. */}}
 {{- define "apexkv.checksum" -}}
 {{- list .Values .Chart.Version .Chart.AppVersion (.Files.Glob "files/*.sh").AsConfig .Release.Name .Release.Revision

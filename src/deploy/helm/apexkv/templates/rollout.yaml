@@ -5,34 +5,24 @@
 Argo CD and `helm --wait` start a hook only when all pods are ready, so an ordinary Job repairs pods that crash.
 The same Job as a hook makes `helm upgrade` end when the rollout does.
 */}}
-{{- range $isHook := list false true }}
----
-apiVersion: batch/v1
-kind: Job
+{{- if include "apexkv.isPlainInstall" . }}
+{{- /*
+An install has no pod to evict, but Argo CD renders each sync as an install, and needs the Job.
+Helm takes this List for a hook that is not due. Argo CD and kubectl see only its item.
+*/}}
+apiVersion: v1
+kind: List
 metadata:
-  {{- if $isHook }}
   name: {{ $name }}-rollout
   annotations:
-    helm.sh/hook: post-upgrade,post-rollback
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    # A sync that waits to start this hook would hold up the sync that corrects wrong values.
-    argocd.argoproj.io/hook: Skip
-  {{- else }}
-  name: {{ include "apexkv.jobName" (list $ "rollout") }}
-  {{- end }}
-  {{- include "apexkv.metadata" $ | nindent 2 }}
-spec:
-  activeDeadlineSeconds: {{ int $.Values.rollout.deadlineSeconds }}
-  {{- if $isHook }}
-  ttlSecondsAfterFinished: 86400
-  {{- end }}
-  {{- include "apexkv.jobSpec" (dict "root" $ "component" "rollout") | nindent 2 }}
-      containers:
-        - name: rollout
-          {{- include "apexkv.script" (list $ "rollout") | nindent 10 }}
-            - {name: REPLICAS, value: {{ quote $.Values.replicas }}}
-            - {name: SCHEME, value: {{ include "apexkv.scheme" $ }}}
+    helm.sh/hook: post-upgrade
+items:
+  - {{- include "apexkv.rolloutJob" (dict "root" .) | nindent 4 }}
+{{- else }}
+{{ include "apexkv.rolloutJob" (dict "root" .) }}
 {{- end }}
+---
+{{ include "apexkv.rolloutJob" (dict "root" . "isHook" true) }}
 ---
 {{ include "apexkv.account" (dict "root" . "component" "rollout") }}
 rules:

@@ -6,6 +6,8 @@
 {{- if eq .Values.tls.source "cert-manager" -}}
   {{- $issuer = .Values.tls.certManager.issuerRef.name | default (print $name "-ca") -}}
 {{- end -}}
+{{- /* Argo CD runs a pre-upgrade hook before each sync. */ -}}
+{{- $events := include "apexkv.isPlainInstall" . | empty | ternary "pre-install,pre-upgrade" "pre-upgrade" -}}
 {{- if or .Values.rollout.enabled .Values.generateSecrets $users $source -}}
 apiVersion: batch/v1
 kind: Job
@@ -13,7 +15,7 @@ metadata:
   name: {{ $name }}-setup
   {{- include "apexkv.metadata" . | nindent 2 }}
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: {{ $events }}
     # The log of a restore stays for a day.
     helm.sh/hook-delete-policy: before-hook-creation{{ if not $source }},hook-succeeded{{ end }}
     helm.sh/hook-output-log-policy: hook-failed{{ if $source }},hook-succeeded{{ end }}
@@ -48,7 +50,7 @@ spec:
       {{- end }}
 ---
 {{- /* Kubernetes cannot limit `create` to a name, so this account is deleted after the Job. */}}
-{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "-1"
+{{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-weight" "-1"
     "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{ include "apexkv.account" (dict "root" . "component" "setup" "annotations" $hook) }}
 rules:
