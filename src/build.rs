@@ -16,8 +16,7 @@ struct Patch {
     original: &'static str,
     /// The file in [`WRAPPERS`] that includes the changed text.
     wrapper: &'static str,
-    /// Pairs of preprocessed text, which must occur once, and its replacement.
-    edits: &'static [(&'static str, &'static str)],
+    edits: Edits,
 }
 
 const PATCHES: [Patch; 4] = [
@@ -37,6 +36,26 @@ const PATCHES: [Patch; 4] = [
             ("luaD_call(L, L->top - 2, 0)", "call_finalizer(L)"),
         ],
     },
+];
+
+/// Pairs of preprocessed text, which must occur once, and its replacement.
+type Edits = &'static [(&'static str, &'static str)];
+
+/// The files of Lua whose results depend on the processor. Other processors must compute as x86-64 does, or a change
+/// of leader would change the results of a script.
+const ARITHMETIC: [(&str, Edits); 4] = [
+    ("lapi", &[("(lua_Integer)(num)", "cast_to_signed(num)")]),
+    (
+        "lstrlib",
+        &[
+            ("(int)luaL_checknumber(L, arg)", "cast_to_int(luaL_checknumber(L, arg))"),
+            ("(long)luaL_checknumber(L, arg)", "(long)cast_to_signed(luaL_checknumber(L, arg))"),
+            ("(unsigned long)luaL_checknumber(L, arg)", "(unsigned long)cast_to_unsigned(luaL_checknumber(L, arg))"),
+        ],
+    ),
+    // These two compute `%`, which a fused multiply-add would round differently.
+    ("lcode", &[]),
+    ("lvm", &[]),
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -64,15 +83,18 @@ fn patch_lua() -> Result<(), Box<dyn Error>> {
     preprocess_lua(&lua)?;
     let mut build = cc::Build::new();
     for Patch { original, wrapper, edits } in PATCHES {
-        let mut text = preprocessed_file(&lua, original)?;
-        for (old, new) in edits {
-            if text.matches(old).count() != 1 {
-                return Err(format!("the crate lua-src has an unknown {original}.c; build with --locked").into());
-            }
-            text = text.replace(old, new);
-        }
+        let text = edited_file(&lua, original, edits)?;
         fs::write(out.join(format!("{original}.i")), text)?;
         build.file(Path::new(WRAPPERS).join(wrapper));
+    }
+    if env::var("CARGO_CFG_TARGET_ARCH")? != "x86_64" {
+        build.include(WRAPPERS).flag("-ffp-contract=off");
+        for (original, edits) in ARITHMETIC {
+            let text = edited_file(&lua, original, edits)?;
+            let path = out.join(format!("{original}.c"));
+            fs::write(&path, format!("#include \"casts.h\"\n{text}"))?;
+            build.file(path);
+        }
     }
     build.file(Path::new(WRAPPERS).join("mapping.c"));
     build.include(&out).warnings(false).link_lib_modifier("+whole-archive");
@@ -88,6 +110,17 @@ fn preprocess_lua(folder: &Path) -> Result<(), Box<dyn Error>> {
         return Err("the C compiler could not preprocess Lua; check CC and CFLAGS".into());
     }
     Ok(())
+}
+
+fn edited_file(folder: &Path, name: &str, edits: Edits) -> Result<String, Box<dyn Error>> {
+    let mut text = preprocessed_file(folder, name)?;
+    for (old, new) in edits {
+        if text.matches(old).count() != 1 {
+            return Err(format!("the crate lua-src has an unknown {name}.c; build with --locked").into());
+        }
+        text = text.replace(old, new);
+    }
+    Ok(text)
 }
 
 fn preprocessed_file(folder: &Path, name: &str) -> Result<String, Box<dyn Error>> {
