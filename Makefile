@@ -36,12 +36,14 @@ help:
 help-all:
 	@echo 'Run and install:'
 	@echo '  build              build the server, the client and the chaos tool (release)'
-	@echo '  build-guided       build the server twice more, for profile-guided optimisation; deb does so if llvm-profdata is there'
+	@echo '  build-guided       build the server twice more, for profile-guided optimisation; deb and dist do so if llvm-profdata is there'
 	@echo '  cluster            three nodes in this terminal, clients at localhost:9001 to 9003; ARGS=--etcd adds etcd at 11001 to 11003'
 	@echo '  kill-leader        kill -9 the leader of the running cluster'
 	@echo '  demo               unattended: a cluster, three killed leaders, the verdict'
 	@echo '  install            copy programs, man pages and completions to PREFIX=$(PREFIX); make uninstall removes them'
 	@echo '  deb                build packages for Debian and Ubuntu; needs cargo-deb'
+	@echo '  dist               build archives and Debian packages for x86-64 and aarch64; see docs/contributing/packaging.md'
+	@echo '  build-arm          build the programs for aarch64; needs a cross compiler'
 	@echo '  package            pack the three crates, and build each from its package'
 	@echo '  doc                build the documentation of the code; warnings are errors'
 	@echo '  clean              remove what was built; the data of make cluster stays in data/'
@@ -66,6 +68,7 @@ help-all:
 	@echo '  memory-audit       one client sends every command, and the nodes check their grants; ARGS=--all tries all shapes'
 	@echo '  memory-sizes       the largest script, request, reply and index in 256 MiB, against the last release (or OLD=DIR)'
 	@echo '  eviction-test      overfill memory and disks with a cache, beside queues and locks; needs root, npm and Ruby'
+	@echo '  arm-test           run the programs for aarch64 in an emulator, alone and in a mixed cluster; needs qemu-user'
 	@echo '  btrfs-test         fill a btrfs disk under a node; needs root and btrfs-progs'
 	@echo '  alerts-test        test the alert rules; needs promtool'
 	@echo '  troubleshooting-test  produce each lasting failure, and look for it in status and the alerts; needs promtool'
@@ -532,27 +535,61 @@ BASH := $(SHARE)/bash-completion/completions
 ZSH := $(SHARE)/zsh/site-functions
 FISH := $(SHARE)/fish/vendor_completions.d
 
-install: build
+# The programs for this machine. NEW=DIR names ready ones.
+NATIVE_BIN = $(or $(NEW),$(BIN))
+
+install: $(if $(NEW),,build)
 	install -d '$(DESTDIR)$(PREFIX)/bin' '$(BASH)' '$(ZSH)' '$(FISH)'
-	install -m 755 $(PROGRAMS:%=$(BIN)/%) '$(DESTDIR)$(PREFIX)/bin'
-	@for program in apexkv apexkv-client; do \
-	$(BIN)/$$program man '$(SHARE)/man/man1' && $(BIN)/$$program completions bash >'$(BASH)'/$$program && \
-	$(BIN)/$$program completions zsh >'$(ZSH)'/_$$program && $(BIN)/$$program completions fish >'$(FISH)'/$$program.fish || exit 1; done
+	install -m 755 $(PROGRAMS:%=$(NATIVE_BIN)/%) '$(DESTDIR)$(PREFIX)/bin'
+	@for program in apexkv apexkv-client; do path=$(NATIVE_BIN)/$$program; \
+	$$path man '$(SHARE)/man/man1' && $$path completions bash >'$(BASH)'/$$program && \
+	$$path completions zsh >'$(ZSH)'/_$$program && $$path completions fish >'$(FISH)'/$$program.fish || exit 1; done
 
 uninstall:
 	rm -f $(PROGRAMS:%='$(DESTDIR)$(PREFIX)/bin/%') '$(SHARE)'/man/man1/apexkv*.1 '$(BASH)'/apexkv '$(BASH)'/apexkv-client \
 	'$(ZSH)'/_apexkv '$(ZSH)'/_apexkv-client '$(FISH)'/apexkv.fish '$(FISH)'/apexkv-client.fish
 
-# The packages take man pages and completions from a folder beside the programs.
-deb: build
+.PHONY: cargo-deb x86-host build-fastest build-arm packed-manuals dist arm-test
+cargo-deb: cargo
 	@$(CARGO) deb --version >/dev/null 2>&1 || { echo 'make: packages need cargo-deb: cargo install cargo-deb' >&2; exit 1; }
-	@rm -rf $(BIN)/package
-	@$(MAKE) --no-print-directory install DESTDIR=$(abspath $(BIN))/package PREFIX=/usr
+
+x86-host:
+	@test "$$(uname -m)" = x86_64 || { echo 'make: this needs an x86-64 machine; make deb packs for this machine' >&2; exit 1; }
+
+build-fastest: build
 	@if [ -n '$(PROFDATA)' ] && command -v python3 >/dev/null; then $(MAKE) --no-print-directory build-guided || \
 	{ echo 'make: the guided build has failed, so the package gets the plain server' >&2; $(MAKE) --no-print-directory build; }; \
 	else echo 'make: with python3 and `rustup component add llvm-tools`, the package would get a faster server' >&2; fi
-	@$(CARGO) deb --no-build -p apexkv
-	@$(CARGO) deb --no-build -p apexkv-chaos
+
+# The programs for aarch64. ARM=DIR names ready ones, and ARM_CARGO the cargo of another toolchain.
+ARM_TARGET := aarch64-unknown-linux-gnu
+ARM_BIN = $(or $(ARM),$(BUILD)/$(ARM_TARGET)/release)
+ARM_CARGO ?= $(CARGO)
+build-arm: cargo
+	@command -v aarch64-linux-gnu-gcc >/dev/null || { echo 'make: this needs a cross compiler:' \
+	'apt-get install gcc-aarch64-linux-gnu libc6-dev-arm64-cross && rustup target add $(ARM_TARGET)' >&2; exit 1; }
+	@CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc $(ARM_CARGO) build --release --bins --target $(ARM_TARGET)
+
+# The native programs write the man pages and the completions for both processors.
+MANUALS := $(BUILD)/packed-manuals
+packed-manuals: $(if $(NEW),,build-fastest)
+	@rm -rf $(MANUALS)
+	@$(MAKE) --silent --no-print-directory install NEW=$(NATIVE_BIN) DESTDIR= PREFIX=$(MANUALS)
+
+PACK = CARGO='$(CARGO)' src/deploy/pack.sh
+deb: cargo-deb packed-manuals
+	@$(PACK) deb "$$(rustc --print host-tuple)" $(NATIVE_BIN) $(MANUALS) $(BUILD)/debian
+
+dist: x86-host cargo-deb $(if $(ARM),,build-arm) packed-manuals
+	@rm -rf $(BUILD)/dist
+	@for format in deb archive; do \
+	$(PACK) $$format x86_64-unknown-linux-gnu $(NATIVE_BIN) $(MANUALS) $(BUILD)/dist && \
+	$(PACK) $$format $(ARM_TARGET) $(ARM_BIN) $(MANUALS) $(BUILD)/dist || exit 1; done
+	@cd $(BUILD)/dist && sha256sum apexkv* >SHA256SUMS
+
+arm-test: x86-host python $(if $(ARM),,build-arm) $(if $(NEW),,build)
+	@PYTHONPATH=tests/bench:tests/client_port:tests/external/etcd tests/external/arm/emulate.sh \
+	python3 -B tests/external/arm/arm.py --new $(NATIVE_BIN) --arm $(ARM_BIN) --scratch-in $(SCRATCH) $(ARGS)
 
 clean: cargo
 	@$(CARGO) clean

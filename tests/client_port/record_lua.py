@@ -23,10 +23,8 @@ ESCAPES = {ord("\r"): "\\r", ord("\n"): "\\n", ord("\\"): "\\\\"}
 class Connection:
     """A client that returns replies as they are on the wire."""
 
-    def __init__(self, path: Path, version: int) -> None:
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.settimeout(10)
-        self.socket.connect(str(path))
+    def __init__(self, link: socket.socket, version: int) -> None:
+        self.socket = link
         self.input = self.socket.makefile("rb")
         self.call(["HELLO", str(version)])
 
@@ -38,7 +36,7 @@ class Connection:
     def reply(self) -> bytes:
         line = self.input.readline()
         if not line:
-            sys.exit("redis-server has closed the connection")
+            sys.exit("the server has closed the connection")
         while not line.endswith(b"\r\n"):
             line += self.input.readline()
         kind = line[:1]
@@ -48,6 +46,13 @@ class Connection:
             count = int(line[1:]) * (2 if kind == b"%" else 1)
             return line + b"".join(self.reply() for _ in range(count))
         return line
+
+
+def connect(path: Path) -> socket.socket:
+    link = socket.socket(socket.AF_UNIX)
+    link.settimeout(10)
+    link.connect(str(path))
+    return link
 
 
 def arguments(line: str) -> list[str]:
@@ -86,7 +91,7 @@ def replies(lines: list[str], connection: Connection) -> Iterator[str]:
 
 def record(lines: list[str], path: Path) -> list[str]:
     """The lines with the replies that the server gives now."""
-    resp2, resp3 = (iter(list(replies(lines, Connection(path, version)))) for version in (2, 3))
+    resp2, resp3 = (iter(list(replies(lines, Connection(connect(path), version)))) for version in (2, 3))
     recorded = []
     for line in lines:
         if not line.startswith(RECORDED):
