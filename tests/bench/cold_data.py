@@ -52,7 +52,21 @@ class Node(ApexKV):
             self.scratch.wait_for("a write", partial(ask, self.port, batch))
 
     def read_bytes(self) -> int:
-        return self.process.figure("io", "read_bytes")
+        """The bytes read from the disk, except by the scrubber, which reads all files slowly after each start."""
+        scrubber = f"task/{self.scrubber_thread()}/io"
+        while True:
+            scrubbed = self.process.figure(scrubber, "read_bytes")
+            total = self.process.figure("io", "read_bytes")
+            if self.process.figure(scrubber, "read_bytes") == scrubbed:
+                return total - scrubbed
+
+    def scrubber_thread(self) -> str:
+        for task in Path(f"/proc/{self.pids()}/task").iterdir():
+            # The thread of a connection may end meanwhile.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if (task / "comm").read_text() == "scrubber\n":
+                    return task.name
+        raise Failure("the node has no thread named scrubber")
 
     def merged_bytes(self) -> float:
         with contextlib.closing(http.client.HTTPConnection(HOST, self.admin_ports[0], TIMEOUT_SECONDS)) as connection:
