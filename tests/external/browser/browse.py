@@ -347,9 +347,9 @@ class Check:
         self.says("another user's key is refused", "#detail", "may not read")
         self.shows("a user sees its keys only", NAMES + ", #list .bar .faint", " · 1 key", "shop/color")
         self.says("the page names the user", "#state", "as shop")
-        for tab in ["Space", "Commands"]:
+        for tab, hidden in [("Space", "the space"), ("Slow", "the clients")]:
             self.browser.click("#tabs a", tab)
-            self.says(f"{tab} hides the keys of others", "#list", "Only admins")
+            self.says(f"{tab} hides the keys of others", "#list", f"Only admins see {hidden}")
         self.browser.click("#tabs a", "Keys")
         self.shows("the keys again", NAMES, "shop/color")
         self.browser.click("#list a", "shop/color")
