@@ -578,6 +578,7 @@ packed-manuals: $(if $(NEW),,build-fastest)
 
 PACK = CARGO='$(CARGO)' src/deploy/pack.sh
 deb: cargo-deb packed-manuals
+	@rm -f $(BUILD)/debian/apexkv_*.deb $(BUILD)/debian/apexkv-chaos_*.deb
 	@$(PACK) deb "$$(rustc --print host-tuple)" $(NATIVE_BIN) $(MANUALS) $(BUILD)/debian
 
 dist: x86-host cargo-deb $(if $(ARM),,build-arm) packed-manuals
