@@ -55,6 +55,8 @@ services:
     # As process 1, the command would ignore the signal to stop.
     init: true
     restart: unless-stopped
+    # `up --wait` fails if a running service has disabled its check. There is nothing to probe: a failed renewal ends the process.
+    healthcheck: {test: [CMD, /usr/local/bin/apexkv, --version], interval: 1m}
     depends_on:
       certs: {condition: service_completed_successfully}
 
@@ -88,7 +90,7 @@ services:
       - n3:/var/lib/apexkv
       - {type: volume, source: certs, target: /tls, volume: {subpath: certs/n3-8001, nocopy: true}}
 
-  # Connections to proxy:6379 outlive any node; see docs/proxy.md. After copying ca.pem, run `docker compose up -d proxy`.
+  # Connections to proxy:6379 outlive any node; see docs/proxy.md. After copying ca.pem, run `docker compose up --wait proxy`.
   proxy:
     image: *image
     profiles: [proxy]
@@ -96,8 +98,10 @@ services:
     command: [proxy, --endpoints, "apexkv:9001", --tls-dir, /tls, --listen, "proxy:6379", --insecure, --listen-admin, "proxy:10379"]
     restart: unless-stopped
     stop_grace_period: 30s
-    # The image's check is for nodes.
-    healthcheck: {disable: true}
+    # Checks that this container reaches a node, and that ca.pem is the cluster's. The image has no client for the proxy's own ports.
+    healthcheck:
+      test: [CMD, /usr/local/bin/apexkv-client, --endpoints, "apexkv:9001", --tls-dir, /tls, ping]
+      timeout: 10s
     volumes:
       - {type: bind, source: ./ca.pem, target: /tls/ca.pem, read_only: true}
 
@@ -121,4 +125,4 @@ volumes:
 #     docker compose up --wait
 #
 # If one node still has its data, back it up first (see docs/backup.md), and then remove its volume. To delete all data
-# and the CA, run `docker compose down --volumes`.
+# and the CA, run `docker compose --profile proxy down --volumes`.
