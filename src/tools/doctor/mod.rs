@@ -61,9 +61,7 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
         Some(Severity::Bad) => {
             "This node is not ready to run: fix the problems marked [-], then run this command again."
         }
-        Some(Severity::Warning) => {
-            "This node can run: start it, and address the warnings marked [!] when you have time."
-        }
+        Some(Severity::Warning) => "This node can run: address the warnings marked [!] when you have time.",
         _ => "All checks passed: this node can run with these settings.",
     })?;
     if worst == Some(Severity::Bad) { Err(EarlyExit::ChecksFailed) } else { Ok(()) }
