@@ -23,7 +23,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: healing-test audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
-.PHONY: kubernetes-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
+.PHONY: kubernetes-test machine-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -106,7 +106,7 @@ help-all:
 	@echo '                     ARGS=--help lists the parts'
 	@echo '  chart-test         lint and render the Helm chart; downloads Helm from conda-forge'
 	@echo '  kubernetes-test    run the image, the chart and the manifests on a real kubelet; needs root, Debian 12 and cgroups v1'
-	@echo '  compose-test       run the compose file and the recipes of docker run in imitated containers; needs root, ip and redis-cli'
+	@echo '  machine-test       follow the manual with the package, systemd, Docker and Compose; needs root and Debian; ARGS=--help lists the parts'
 	@echo '  recipes-test       run the recipes of the manual that delete or overwrite; needs rclone, openssl, Redis, etcd and kubeadm'
 	@echo '  sharding-test      run the recipes for several clusters; needs nutcracker and Sidekiq, and downloads kube-apiserver'
 	@echo
@@ -430,10 +430,11 @@ sharding-test: $(if $(NEW),,build)
 	@$(FIND_APISERVER) && PATH=$$(dirname "$$apiserver"):$$PATH PYTHONPATH=tests/bench \
 	python3 -B tests/external/sharding/sharding.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
-# DOCKER_COMPOSE may name an existing program.
-compose-test: $(if $(NEW),,build)
-	@compose=$(or $(DOCKER_COMPOSE),$$($(LOCATE) docker-compose)) && \
-	python3 -B tests/external/deploy/compose.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --docker-compose "$$compose"
+# DEB may name an existing package.
+MACHINES ?= $(BUILD)/machines
+machine-test: $(if $(NEW),,build) $(if $(DEB),,deb)
+	@python3 -B tests/external/machine/machine_test.py --bin $(or $(NEW),$(BIN)) --machines $(MACHINES) \
+	--deb $(or $(DEB),$$(ls -t $(BUILD)/debian/apexkv_*_amd64.deb | head -1)) $(ARGS)
 
 recipes-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/deploy/recipes.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)

@@ -5,7 +5,6 @@ program=${2:-}
 case ${2:-} in
     biome) package=biome=2.4.10 variable=BIOME ;;
     cargo-audit) package=cargo-audit=0.22.1 variable=CARGO_AUDIT ;;
-    docker-compose) package=docker-compose=5.5.1 variable=DOCKER_COMPOSE ;;
     etcdctl) package=etcd=3.4.16 variable=ETCDCTL ;;
     helm) package=kubernetes-helm=4.2.0 variable=HELM ;;
     kube-apiserver) package=kubernetes-server=1.34.3 variable=KUBE_APISERVER ;;
@@ -13,13 +12,11 @@ case ${2:-} in
     redis-server) package=redis-server=7.2.11 variable=REDIS_SERVER ;;
     redis-8) package=redis-server=8.8.0 variable=REDIS_8_SERVER program=redis-server ;;
     valkey-server) package=valkey-server=9.1.0 variable=VALKEY_SERVER ;;
-    *) echo 'usage: locate.sh DIR biome|cargo-audit|docker-compose|etcdctl|helm|kube-apiserver|kubectl|redis-server|redis-8|valkey-server' >&2 && exit 2 ;;
+    *) echo 'usage: locate.sh DIR biome|cargo-audit|etcdctl|helm|kube-apiserver|kubectl|redis-server|redis-8|valkey-server' >&2 && exit 2 ;;
 esac
 case $2 in
     # Each release has other rules.
     biome) ;;
-    # The program of this name in PATH is often Compose 1, which knows no subpaths.
-    docker-compose) ;;
     # Other releases of Redis reply differently.
     redis-server) redis-server --version 2>/dev/null | grep -q 'v=7\.2\.' && command -v "$2" && exit ;;
     *) command -v "$2" && exit ;;
