@@ -102,6 +102,11 @@ def end_example(terminal: Terminal, home: Path) -> None:
     numbers = (home / "queue.log").read_text().splitlines()
     expected = [str(number + 1) for number in range(len(numbers))]
     point("queue.log has no gap and no repeat", numbers and numbers == expected, f"{len(numbers)} jobs")
+
+
+def compare_archive(terminal: Terminal) -> None:
+    # The two exports would show this key's TTL at different moments.
+    assert eventually(lambda: terminal.run("apexkv-client count bull:numbered:stalled-check").text == "0")
     cluster = "apexkv-client export bull:numbered: > cluster.json"
     archive = "apexkv export /var/lib/apexkv-archive bull:numbered: > archive.json"
     compare = """grep -c '"key"' cluster.json && cmp <(grep '"key"' cluster.json) <(grep '"key"' archive.json)"""
@@ -141,6 +146,7 @@ def main() -> None:
         raise_alert(terminal, nodes[0])
         fail_each_node(terminal, home, nodes)
         end_example(terminal, home)
+        compare_archive(terminal)
         restart_without_certs(app)
     finally:
         for server in [app, *nodes]:
