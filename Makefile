@@ -23,7 +23,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: healing-test audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
-.PHONY: kubernetes-test machine-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
+.PHONY: kubernetes-test machine-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -107,6 +107,7 @@ help-all:
 	@echo '  chart-test         lint and render the Helm chart; downloads Helm from conda-forge'
 	@echo '  kubernetes-test    run the image, the chart and the manifests on a real kubelet; needs root, Debian 12 and cgroups v1'
 	@echo '  machine-test       follow the manual with the package, systemd, Docker and Compose; needs root and Debian; ARGS=--help lists the parts'
+	@echo '  compose-test       only the parts of machine-test for Docker and Compose'
 	@echo '  recipes-test       run the recipes of the manual that delete or overwrite; needs rclone, openssl, Redis, etcd and kubeadm'
 	@echo '  sharding-test      run the recipes for several clusters; needs nutcracker and Sidekiq, and downloads kube-apiserver'
 	@echo
@@ -435,6 +436,10 @@ MACHINES ?= $(BUILD)/machines
 machine-test: $(if $(NEW),,build) $(if $(DEB),,deb)
 	@python3 -B tests/external/machine/machine_test.py --bin $(or $(NEW),$(BIN)) --machines $(MACHINES) \
 	--deb $(or $(DEB),$$(ls -t $(BUILD)/debian/apexkv_*_amd64.deb | head -1)) $(ARGS)
+
+# These parts do not read the package.
+compose-test:
+	@$(MAKE) --no-print-directory machine-test DEB=/dev/null ARGS='--part docker compose'
 
 recipes-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/deploy/recipes.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)

@@ -33,7 +33,7 @@ def debian_mirror() -> str:
 def build_once(name: str, machines: Path) -> Path:
     """Runs build_NAME.sh, unless the same script has already built its folder."""
     script = HERE / f"build_{name}.sh"
-    folder = machines / name
+    folder = machines / f"apexkv-{name}"
     stamp = folder / script.name
     if stamp.exists() and stamp.read_text() == script.read_text():
         return folder
