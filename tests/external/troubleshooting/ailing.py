@@ -161,14 +161,15 @@ def accept(listener: socket.socket, target: int, refuses: Callable[[bytes], bool
 
 def relay(caller: socket.socket, target: int, refuses: Callable[[bytes], bool]) -> None:
     with caller:
-        if refuses(caller.recv(26, socket.MSG_PEEK | socket.MSG_WAITALL)):
+        hello = caller.recv(26, socket.MSG_PEEK | socket.MSG_WAITALL)
+        if refuses(hello):
             return
         with socket.create_connection((HOST, target)) as callee:
             in_background(pass_on, callee, caller)
-            pass_on(caller, callee)
+            pass_on(caller, callee, lambda: refuses(hello))
 
 
-def pass_on(source: socket.socket, sink: socket.socket) -> None:
-    while data := source.recv(1 << 16):
+def pass_on(source: socket.socket, sink: socket.socket, is_cut: Callable[[], bool] = lambda: False) -> None:
+    while (data := source.recv(1 << 16)) and not is_cut():
         sink.sendall(data)
     sink.shutdown(socket.SHUT_RDWR)

@@ -236,8 +236,12 @@ def lost_majority(cluster: AilingCluster) -> None:
 
 @ailment("leader", "knows no leader", "NoLeader", nodes=3)
 def ring_of_one_way_links(cluster: AilingCluster) -> None:
+    # The links break only after the restarts, because a node admits a restarted peer only if it can dial that peer.
+    is_broken = False
     for node in range(3):
-        cluster.filter_links(node, [(node + 1) % 3], lambda _: True)
+        cluster.filter_links(node, [(node + 1) % 3], lambda _: is_broken)
+    cluster.wait_healthy()
+    is_broken = True
 
 
 @ailment("link", "none may fail.*no link to", "LinkMissing", nodes=3)
