@@ -331,10 +331,17 @@ pub(super) fn number_of(id: &str, bootstrap: &BootstrapRecord) -> NodeId {
 
 /// Like [`dial_unconfirmed`], as if the sender of `hello` had answered the host's probe.
 pub(super) fn dial(site: &TestHost, hello: Hello) -> (TcpStream, Greeting) {
-    if let Some(shared) = site.running.lock().upgrade() {
-        *shared.probes.of(hello.number).confirmed.lock() = Some(ProcessId::of(&hello));
+    let probe = site.running.lock().upgrade().map(|shared| shared.probes.of(hello.number));
+    let Some(probe) = probe else { return dial_unconfirmed(site, hello) };
+    loop {
+        *probe.confirmed.lock() = Some(ProcessId::of(&hello));
+        let (stream, reply) = dial_unconfirmed(site, hello.clone());
+        // A late welcome of an earlier process replaces the confirmation. A real sender would answer the next probe.
+        let is_replaced = *probe.confirmed.lock() != Some(ProcessId::of(&hello));
+        if !(is_replaced && matches!(reply, Greeting::Refusal(_))) {
+            return (stream, reply);
+        }
     }
-    dial_unconfirmed(site, hello)
 }
 
 /// Dials a host with `hello` and a member's proof. Returns the socket and the reply.
