@@ -114,7 +114,10 @@ impl ReplySink for Transport {
     }
 
     fn has_hung_up(&self) -> bool {
-        self.socket.has_hung_up()
+        // A proxy keeps its link open, and sends a frame. While a command runs, it sends no other frame.
+        let has_left_proxy =
+            self.framing.get().is_some_and(|framing| framing.has_hung_up.load(Relaxed) || self.socket.has_input());
+        has_left_proxy || self.socket.has_hung_up()
     }
 
     fn close(&self) {

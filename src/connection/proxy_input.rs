@@ -87,6 +87,14 @@ impl<'a> ProxyInput<'a> {
         Ok(Some(header))
     }
 
+    /// Takes a hang-up that has arrived together with the last frame. Other threads see only the socket.
+    pub(crate) fn take_hang_up(&mut self, client: &ConnectedClient) -> Result<(), Exit> {
+        if read_header(self.wire.bytes())? == Some((FrameKind::HangUp, 0)) {
+            self.poll_header(client, false)?;
+        }
+        Ok(())
+    }
+
     /// Waits for a frame that the proxy owes.
     pub(crate) fn next_header(
         &mut self,

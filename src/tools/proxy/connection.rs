@@ -19,6 +19,8 @@ const LINGER_TIME: Duration = Duration::from_secs(1);
 /// The first timeout of a dial, and of the welcome: a load balancer may have chosen a frozen node. The timeout doubles
 /// each time that it passes, because a new leader may have thousands of handshakes to do.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a resumption waits for the input that the application's socket still holds.
+const SEEK_TIME: Duration = Duration::from_millis(50);
 
 pub(super) fn serve(proxy: &Proxy, application: &Application) {
     let mut bell = BellListener::default();
@@ -82,6 +84,9 @@ impl ProxiedConnection<'_> {
                 Target::Unknown if self.link.is_none() => self.state.note_lost_leader(),
                 Target::Leader(_) | Target::Unknown => {}
             }
+            if self.state.must_seek_hang_up() {
+                self.seek_hang_up()?;
+            }
             self.send()?;
             let mut wake_at = self.follow_pause()?;
             if self.link.is_some() && !self.state.is_welcome() {
@@ -101,9 +106,28 @@ impl ProxiedConnection<'_> {
                     _ => {}
                 }
             }
-            self.proxy.charge(self.application, self.state.memory() + self.link.as_ref().map_or(0, Link::memory));
+            self.charge();
             self.receive(wake_at)?;
         }
+    }
+
+    fn charge(&self) {
+        self.proxy.charge(self.application, self.state.memory() + self.link.as_ref().map_or(0, Link::memory));
+    }
+
+    /// Reads the input that the sockets hold, since a hang-up arrives only after that input.
+    fn seek_hang_up(&mut self) -> Result<(), Close> {
+        let deadline = Instant::now() + SEEK_TIME;
+        while self.state.must_seek_hang_up() && self.proxy.has_memory_to_spare() {
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            let [has_input] = sleep([poll_entry(&self.application.socket, true, false)], Some(time_left));
+            if !has_input {
+                break;
+            }
+            self.receive_input()?;
+            self.charge();
+        }
+        Ok(())
     }
 
     fn follow_route(&mut self) -> Result<(), Close> {

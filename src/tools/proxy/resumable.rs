@@ -13,6 +13,8 @@ use crate::storage::files::origin::ATTACHMENTS_MAX;
 pub(crate) const HELD_BYTES_MAX: usize = 4 << 20;
 /// So much input is read ahead while the application reads its replies.
 const READ_AHEAD_BYTES: usize = 2 * PAYLOAD_BYTES_MAX;
+/// More than the read-ahead and the buffers of both sockets hold, with the defaults of Linux.
+const SOCKET_BYTES_MAX: usize = 16 << 20;
 /// A request may be what crashes the leaders.
 const LEADERS_MAX: usize = 3;
 
@@ -155,6 +157,13 @@ impl Resumable {
     /// An application that does not read may still be writing its pipeline, and both sides would hang.
     pub(crate) fn takes_input(&self) -> bool {
         !self.has_hung_up && (self.released > 0 || self.input.len() - self.attachment.sent < READ_AHEAD_BYTES)
+    }
+
+    /// Whether input is about to run late, while a hang-up may wait behind unread input.
+    pub(crate) fn must_seek_hang_up(&self) -> bool {
+        let is_resending = self.has_lost_leader && self.attachment.sent == 0 && self.attachment.batch_bytes > 0;
+        let unsent = self.input.len() - self.sent_to_any;
+        is_resending && !self.has_hung_up && self.input.len() >= READ_AHEAD_BYTES && unsent < SOCKET_BYTES_MAX
     }
 
     /// A subscriber may go on subscribing long before it reads.

@@ -144,6 +144,11 @@ impl Proxy {
         }
     }
 
+    /// Whether the buffers are so far below their limit that reading ahead closes no connection.
+    pub(super) fn has_memory_to_spare(&self) -> bool {
+        self.memory.load(SeqCst) < self.settings.memory_max / 4
+    }
+
     pub(super) fn note_close(&self, close: &Close) {
         let (label, text) = close.label_and_text();
         let (counter, throttle) = &self.closes[label];

@@ -11,5 +11,6 @@
 mod ailments;
 mod breaks;
 mod failovers;
+mod hang_ups;
 mod limits;
 mod tap;

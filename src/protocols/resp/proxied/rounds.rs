@@ -250,6 +250,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
 
     /// Runs requests, and counts the answered ones. The others had no effect.
     fn run(&mut self, requests: &[Request<'_>]) -> Result<usize, Exit> {
+        self.frames.take_hang_up(self.client)?;
         let principal = self.client.session.caller.principal();
         let (attachment, pipeline) = self.client.attached();
         pipeline.begin(Some(Instant::now()));
