@@ -63,6 +63,8 @@ pub(crate) struct ClusterView {
     /// The node of the target, unless that node is too old to tell.
     target_node: Option<NodeId>,
     target_seen: Instant,
+    /// When a report last came through the leader's address. That may be a balancer, which can die alone.
+    address_seen: Instant,
     last_report: Option<Instant>,
     /// The latest term of any node, whether it has a leader or not.
     latest_term: u64,
@@ -78,6 +80,7 @@ impl ClusterView {
             members: BTreeMap::new(),
             target_node: None,
             target_seen: now,
+            address_seen: now,
             last_report: None,
             latest_term: 0,
             suspects: BTreeMap::new(),
@@ -119,6 +122,7 @@ impl ClusterView {
         self.learn_members(report);
         let is_new_term = report.term > self.route.term;
         let is_direct = self.members.get(&report.node) == Some(&address.name);
+        let keeps_address = !is_new_term && !is_direct && now < self.address_seen + SILENCE_MAX;
         self.route.target = match (report.service, &self.route.target) {
             (Service::None, _) => return self.lose(report.node),
             // A late report from before an upgrade, or a second way to the same service.
@@ -127,10 +131,13 @@ impl ClusterView {
             {
                 return;
             }
-            (_, Target::Leader(known)) if !is_new_term && !is_direct => Target::Leader(known.clone()),
+            (_, Target::Leader(known)) if keeps_address => Target::Leader(known.clone()),
             (Service::Plain, _) => Target::Plain(address.clone()),
             (Service::Attachments, _) => Target::Leader(address.clone()),
         };
+        if matches!(&self.route.target, Target::Leader(known) if known == address) {
+            self.address_seen = now;
+        }
         if report.service == Service::Attachments {
             self.progress.committed.fetch_max(report.applied, Relaxed);
             self.suspects.insert(report.term, report.process);

@@ -66,3 +66,19 @@ fn only_a_later_term_from_the_same_process_shows_that_a_leader_has_not_crashed()
     view.learn(&Report { process: 99, ..report(1, 3, 4, Service::None) }, &address(3), true, now);
     assert_eq!([1, 2, 3].map(|term| view.may_have_crashed(term)), [false, true, true]);
 }
+
+#[test]
+fn a_balancer_that_passes_no_more_reports_is_left_within_the_term() {
+    let began = Instant::now();
+    let mut view = ClusterView::new(began);
+    let mut target_after = |second, balancer| {
+        let now = began + Duration::from_secs(second);
+        view.learn(&report(1, 1, 5, Service::Attachments), &address(balancer), true, now);
+        view.route.target.clone()
+    };
+    for second in 0..10 {
+        target_after(second, 8);
+        assert_eq!(target_after(second, 9), Target::Leader(address(8)));
+    }
+    assert_eq!(target_after(9 + SILENCE_MAX.as_secs(), 9), Target::Leader(address(9)));
+}
