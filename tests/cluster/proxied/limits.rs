@@ -8,6 +8,7 @@ use crate::harness::redis::{Reply, assert_closed, is_closed, sha_of};
 use crate::harness::tool;
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_kit::redis::open_socket;
+use apexkv_kit::resp::encode;
 use apexkv_kit::{TIMEOUT, wait_for, wait_until};
 use rustix::process::Signal;
 use std::io::{Read, Write};
@@ -109,6 +110,25 @@ fn a_greeting_gives_no_rights_and_a_revoked_login_ends_the_connection() {
     assert_closed(stranger);
     proxy.wait_closes("leader", 4);
     assert!(!proxy.log().contains(SECRET));
+}
+
+#[test]
+fn a_preamble_cannot_log_in_with_a_name_that_no_user_may_have() {
+    let (_cluster, tap, proxy) = start(Cluster::new(1));
+    let mut redis = proxy.redis();
+    run_all(&mut redis, &format!("CLIENT SETNAME {}", "n".repeat(200)));
+    let trap = tap.trap(|frame| frame.kind == BATCH);
+    redis.send(&["PING"]).expect("the proxy reads");
+    let held = trap.wait();
+    tap.set_rule(|frame| {
+        if frame.kind == PREAMBLE {
+            let mut logins = (100..1_000).map(|length| encode(&["login", &"a".repeat(length), "secret"]));
+            frame.payload = logins.find(|login| login.len() == frame.payload.len()).expect("one has that length");
+        }
+        Verdict::Pass
+    });
+    drop(held);
+    assert_closed(redis);
 }
 
 #[test]

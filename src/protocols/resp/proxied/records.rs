@@ -8,6 +8,7 @@ use crate::protocols::resp::encode::put_request;
 use crate::protocols::resp::state::{ReplyMode, printable};
 use crate::service::limits::SCRIPT_BYTES_MAX;
 use crate::service::pubsub::SubscriptionKind;
+use apexkv_client::user::check_name;
 
 /// The settings that any command may change.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,7 +80,7 @@ impl<'a> Record<'a> {
         let kind_of = |number: u8| SubscriptionKind::ALL.get(usize::from(number)).copied();
         let first: Vec<&[u8]> = args.from(0).take(5).collect();
         Some(match first[..] {
-            [b"login", name, secret] => Record::Login { name: str::from_utf8(name).ok()?, secret },
+            [b"login", name, secret] => Record::Login { name: check_name(name).ok()?, secret },
             [b"labels", name, library, version] => Record::Labels([label(name)?, label(library)?, label(version)?]),
             [b"modes", number, &[version @ 2..=3, replies, exception]] => Record::Modes(Modes {
                 version,
