@@ -172,7 +172,8 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
     // Watchers have no bytes in the output share.
     holders.retain(|(unsent, _)| *unsent > 0);
     let largest = holders.iter().max_by_key(|(unsent, _)| *unsent).map(|(_, client)| *client);
-    holders.sort_unstable_by_key(|(unsent, client)| (client.is_worker(), Reverse(*unsent)));
+    // A client may become a worker meanwhile, and a sort panics if the order changes.
+    holders.sort_by_cached_key(|(unsent, client)| (client.is_worker(), Reverse(*unsent)));
     for (_, client) in holders {
         let is_largest = largest.is_some_and(|largest| Arc::ptr_eq(largest, client));
         if is_exhausted() && (is_largest || Arc::clone(client).has_stalled(round)) {

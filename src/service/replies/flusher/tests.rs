@@ -2,6 +2,7 @@
 
 use super::*;
 use Kind::*;
+use std::sync::atomic::AtomicUsize;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
@@ -9,6 +10,8 @@ enum Kind {
     Stalled,
     Anonymous,
     StalledWorker,
+    /// Counts as a worker at some calls only.
+    Changing,
 }
 
 struct Stuck {
@@ -39,7 +42,8 @@ impl BlockedClient for Stuck {
     }
 
     fn is_worker(&self) -> bool {
-        self.kind == StalledWorker
+        static CALLS: AtomicUsize = AtomicUsize::new(0);
+        self.kind == StalledWorker || (self.kind == Changing && CALLS.fetch_add(1, SeqCst).is_multiple_of(3))
     }
 
     fn evict_for_memory(self: Arc<Self>) {
@@ -92,4 +96,12 @@ fn a_client_with_popped_items_is_evicted_last() {
     let clients = [(Stalled, 10), (StalledWorker, 30), (Stalled, 20)];
     assert_eq!(evicted(clients, 35), [true, false, true]);
     assert_eq!(evicted(clients, 25), [true; 3]);
+}
+
+#[test]
+fn clients_may_become_workers_during_an_eviction() {
+    for stride in 1..20 {
+        let clients = std::array::from_fn(|number| (Changing, 1 + number * stride % 101));
+        assert_eq!(evicted(clients, 0), [true; 100]);
+    }
 }
