@@ -54,11 +54,14 @@ impl<C: Clone> Replica<C> {
         let lasts: Vec<EntryId> = helpers.map(|(_, other)| other.last).collect();
         let is_needed =
             statuses.iter().filter(|(_, other)| other.running && other.filled).count() < quorum::majority(voters.len());
+        let own_last = self.node.last().max(self.node.floor());
+        // A node without its state frees no space. After a restart, a whole majority lets it drop its old files.
+        let whole = statuses.iter().filter(|(_, other)| other.running && other.whole && other.last >= own_last);
+        let may_drop_files = self.is_without_state() && whole.count() >= quorum::majority(voters.len());
         // Repairing the log at startup needs only the reserve. For other corruption the node fetches all data again
         // while it keeps the old files, and a full disk cannot hold both.
-        let has_space = !self.preparing.is_disk_full() || self.maintenance.lacks_hints();
+        let has_space = !self.preparing.is_disk_full() || self.maintenance.lacks_hints() || may_drop_files;
         let is_initial_membership = self.log.has_initial_members(self.membership_entry());
-        let own_last = self.node.last().max(self.node.floor());
         if suffice(voters.len(), is_initial_membership, &lasts, Some(own_last)) && !is_needed && has_space {
             log::warn!(target: "begins_anew", "restarting to repair this node's corrupt files from the other nodes");
             self.actions.begin_anew = true;

@@ -734,6 +734,20 @@ fn a_follower_with_a_full_disk_restarts_only_to_repair_its_log() {
 }
 
 #[test]
+fn a_full_follower_without_its_state_restarts_once_a_whole_majority_has_its_entries() {
+    let mut node = corrupt_follower(true);
+    node.node.replica.handle(Event::NotPrepared("full".to_owned()));
+    let last = node.node.replica.node().last();
+    let whole = DataStatus { running: true, whole: true, filled: true, has_state: true, last };
+    let behind = DataStatus { last: EntryId::default(), ..whole };
+    let corrupt = DataStatus { whole: false, ..whole };
+    for (third, expected) in [(behind, false), (corrupt, false), (whole, true)] {
+        node.node.replica.handle(Event::Standings(vec![(SECOND, whole), (THIRD, third)]));
+        assert_eq!(node.node.replica.flush().begin_anew, expected, "{third:?}");
+    }
+}
+
+#[test]
 fn a_snapshot_that_a_node_without_its_state_cannot_use_is_not_sent_in_a_loop() {
     let mut node = corrupt_follower(true);
     let received = node.node.snapshots.begin(EntryId { term: 9, index: 50 }, StateHash::START);
