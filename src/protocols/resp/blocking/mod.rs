@@ -45,9 +45,12 @@ use crate::forward::forwarder::Route;
 use crate::keyspace::command::Call;
 use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome};
 use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper};
+use crate::runtime::grants::step::{self, Step};
+use crate::runtime::memory::Claim;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
+use crate::service::limits::READ_STEP_BYTES;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
 use crate::watch::notifier::refresh;
@@ -140,7 +143,13 @@ fn serve(
         return Ok(Flow::Continue);
     }
     attempts.begin_poll();
+    let step = Step::begin();
+    let waits_for_memory = step::try_cover(Claim::Read, READ_STEP_BYTES).is_err();
     let may_be_ready = attempts.may_be_ready();
+    drop(step);
+    if waits_for_memory && input.has_hung_up() {
+        return Ok(Flow::Close);
+    }
     let outcome = if !may_be_ready && attempts.may_skip_probe() {
         Outcome::Nothing
     } else {
