@@ -37,7 +37,9 @@ impl<C: Clone> Replica<C> {
 
     fn excess_data(&self) -> Option<DataSize> {
         let store = self.applier.store();
-        let room = DataSize { index: self.limits.index_bytes, disk: self.surroundings.disk_room.unwrap_or(u64::MAX) };
+        // The growth of the reserve must not evict keys. The reserves of the other voters grow alike.
+        let disk = self.surroundings.disk_room.unwrap_or(u64::MAX).saturating_add(self.log.extra_reserve_bytes());
+        let room = DataSize { index: self.limits.index_bytes, disk };
         // Free space would be a poor measure, because it follows only after merges.
         let mut excess = DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room);
         excess.index = excess.index.max(self.index_marks.excess(self.measured_index()));

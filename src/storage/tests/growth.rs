@@ -83,6 +83,7 @@ fn a_store_of_fourteen_times_the_old_cap_is_sent_and_restored() {
 #[test]
 fn a_full_disk_merges_grown_files_after_a_restart_and_the_reserve_shrinks_with_them() {
     let mut node = grown(2 * OLD_CAP);
+    assert_eq!(node.engine.log.extra_reserve_bytes(), node.engine.preparer.reserve_held() - 2 * SEGMENT);
     for key in (0..2 * OLD_CAP).step_by(10) {
         node.delete(&key.to_le_bytes());
     }
