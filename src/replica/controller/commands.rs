@@ -153,10 +153,13 @@ fn remove(view: &ClusterView<'_>, member: &Member, accepts_less: bool) -> Comman
         ));
     }
     if after.may_fail() < before.may_fail() && !accepts_less {
-        let then = if after.may_fail() == 0 { "none" } else { "fewer" };
+        let then = if after.may_fail() == 0 { "none".to_owned() } else { after.may_fail().to_string() };
         return CommandVerdict::Asks(format!(
-            "{} voters become {}, with {} live: afterwards {then} may fail",
-            before.voters, after.voters, after.live
+            "{} voters become {}, with {} live: afterwards {then} may fail, instead of {} (at most)",
+            before.voters,
+            after.voters,
+            after.live,
+            before.may_fail()
         ));
     }
     if member.number == view.own {
@@ -320,14 +323,13 @@ fn explain_unfit_learner(view: &ClusterView<'_>, learner: &Member) -> String {
 }
 
 impl ClusterView<'_> {
-    /// Describes the number of voters, and says so if none may fail. Only STATUS knows whether a live voter is a
-    /// spare.
+    /// Describes the number of voters, and how many may fail at most. Only STATUS knows whether a live voter is a spare.
     pub fn describe(&self) -> String {
         let quorum = self.quorum_of(self.membership);
         let voters = if quorum.voters == 1 { "voter" } else { "voters" };
         match quorum.may_fail() {
             0 => format!("{} {voters}, none may fail", quorum.voters),
-            _ => format!("{} {voters}; apexkv-client status says how many may fail", quorum.voters),
+            fail => format!("{} {voters}, {fail} may fail (at most)", quorum.voters),
         }
     }
 }

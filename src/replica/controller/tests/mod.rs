@@ -344,7 +344,7 @@ fn commands_are_executed_or_refused_with_a_remedy() {
              n1:8001,n2:8001,n3:8001",
         ),
         (Scenario::new(3).joining(4, JoinMode::Wait), add(4), "+4"),
-        (Scenario::new(3), add(3), "done: n3:8001 is a voter: 3 voters; apexkv-client status says how many may fail"),
+        (Scenario::new(3), add(3), "done: n3:8001 is a voter: 3 voters, 1 may fail (at most)"),
         (
             Scenario::new(3).joining(3, JoinMode::Wait),
             add(3),
@@ -357,7 +357,11 @@ fn commands_are_executed_or_refused_with_a_remedy() {
              no more failures than 1, which is 0. To promote it anyway: apexkv-client member promote n2:8001",
         ),
         (Scenario::new(1).learner(2, Plan::VoteIfUseful, None), MembershipCommand::Promote(NodeId(2)), "2!"),
-        (Scenario::new(3), remove(3), "asks: 3 voters become 2, with 2 live: afterwards none may fail"),
+        (
+            Scenario::new(3),
+            remove(3),
+            "asks: 3 voters become 2, with 2 live: afterwards none may fail, instead of 1 (at most)",
+        ),
         (Scenario::new(3), MembershipCommand::Remove { member: NodeId(3), accepts_less: true }, "-3"),
         (Scenario::new(4), remove(1), "lead=0"),
         (Scenario::new(3).with(3, DEAD), remove(3), "-3"),
@@ -371,7 +375,7 @@ fn commands_are_executed_or_refused_with_a_remedy() {
         (
             Scenario { membership: Membership { last_number: 7, ..Scenario::new(3).membership }, ..Scenario::new(3) },
             remove(7),
-            "done: member 7 has been removed: 3 voters; apexkv-client status says how many may fail",
+            "done: member 7 has been removed: 3 voters, 1 may fail (at most)",
         ),
         // The reply was lost, and meanwhile another machine has taken the name.
         (
