@@ -118,6 +118,20 @@ def replica_fences(stage: Stage) -> None:
     require(fences() == ["0", "0"], "the replica is unfenced")
 
 
+def misleading_addresses(stage: Stage) -> None:
+    """Behind a tunnel or NAT, a replica may be listed with the address of its primary, or of another replica. Both are caveats."""
+    port, _ = stage.start_redis("--repl-diskless-sync-delay", 0)
+    replica, _ = stage.start_redis("--replicaof", HOST, port)
+    for announced in (port, replica):
+        stage.start_redis("--replicaof", HOST, port, "--replica-announce-port", announced)
+    stage.scratch.wait_for("the replicas", lambda: str(info(port)).count("state=online") == 3)
+    move = RunningMove(stage.cluster, f"--from redis://{HOST}:{port}").following()
+    move.file.touch()
+    caveats = str(move.expect_end(0, '"done"')["caveats"])
+    require(f"{port} is not fenced" in caveats, f"the primary does not pass for its replica: {caveats}")
+    require(f"several replicas as {HOST}:{replica}" in caveats, f"a shared address is a caveat: {caveats}")
+
+
 def silent_replica(stage: Stage) -> None:
     """A listed replica that acknowledges nothing may have been promoted. A write while the tool waits for it is a caveat too."""
     port, _ = stage.start_redis("--repl-diskless-sync-delay", 0)
@@ -215,4 +229,4 @@ def etcd_v2_keys(stage: Stage) -> None:
 
 
 CASES = [questions, undo_with_login, racing_cache_entry, running_save, replica_fences, silent_replica, overlapping_moves]
-CASES += [self_signed_certificate, released_entries, etcd_v2_keys]
+CASES += [misleading_addresses, self_signed_certificate, released_entries, etcd_v2_keys]

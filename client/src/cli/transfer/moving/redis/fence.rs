@@ -85,6 +85,9 @@ fn dial_listed(primary: &Side, info: &Info, address: &str) -> Result<Link, Stop>
     if own.field("master_replid").is_none_or(|id| Some(id) != info.field("master_replid")) {
         return Err(Stop::failed("the server at that address does not have the primary's replication id"));
     }
+    if own.field("role") != Some("slave") {
+        return Err(Stop::failed("that address leads to the primary itself"));
+    }
     Ok(link)
 }
 

@@ -20,6 +20,8 @@ struct Replica {
     history: String,
     left_at: Option<Instant>,
     is_unreachable: bool,
+    /// Whether the primary has listed several replicas with this address, as behind NAT.
+    is_shared: bool,
 }
 
 pub(super) struct Health {
@@ -59,9 +61,11 @@ impl Health {
             replica.left_at.get_or_insert_with(Instant::now);
         }
         let silent = replicas::silent(info);
-        for address in replicas::online(info) {
-            let is_silent = silent.contains(&address);
-            let replica = self.replicas.entry(address).or_default();
+        let online = replicas::online(info);
+        for address in &online {
+            let is_silent = silent.contains(address);
+            let replica = self.replicas.entry(address.clone()).or_default();
+            replica.is_shared |= online.iter().filter(|other| *other == address).count() > 1;
             replica.history = info.field("master_replid").unwrap_or_default().to_owned();
             replica.left_at = is_silent.then(|| replica.left_at.unwrap_or_else(Instant::now));
             self.deserted_at = None;
@@ -131,7 +135,16 @@ impl Health {
             Role::Target => "That replica may lack the moved keys",
         };
         let describe = |(loss, _)| format!("{loss}. {risk}: make sure that it is not promoted");
-        self.losses().into_iter().map(describe).chain(self.eviction_caveat()).collect()
+        let mut caveats: Vec<String> = self.losses().into_iter().map(describe).collect();
+        for (address, _) in self.replicas.iter().filter(|(_, replica)| replica.is_shared) {
+            caveats.push(format!(
+                "{} lists several replicas as {address}, so the move cannot watch or fence each: make sure that none is \
+                 promoted",
+                self.side
+            ));
+        }
+        caveats.extend(self.eviction_caveat());
+        caveats
     }
 }
 
