@@ -6,6 +6,7 @@
 //! | `breaks` | the output stays the same wherever an attachment breaks |
 //! | `failovers` | leaders that die, freeze or stop |
 //! | `ailments` | leaders that crash on a request, refuse writes, drain, or are too old; a new CA |
+//! | `hang_ups` | abandoned commands do not run late |
 //! | `limits` | when a connection is closed; logins and rights |
 
 mod ailments;

@@ -17,6 +17,7 @@ The first seven parts are the default, and `make restart-test` runs the part res
   stalls          on Redis and ApexKV, while disks stall. Only counts
   soak            for an hour, while one node is killed twice a minute. Demands the same as failover, and that the
                   memory, disk, threads and descriptors of the other nodes stay flat
+  proxy-soak      like soak, with a proxy for each library. The proxies must not grow either
   restarts        behind HAProxy, while all nodes restart in turn. Demands the same as failover, except for the limits
                   of libraries that docs/without-proxy.md lists
   restarts-tls    like restarts, with TLS and a login
@@ -72,6 +73,7 @@ PARTS = {
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "stalls": Part(compare_stalls, [*COMMON, "phpredis", "sidekiq-1s", "sidekiq-3s"]),
     "soak": Part(soak, [*JOB_QUEUES, "subscriber"]),
+    "proxy-soak": Part(partial(soak, is_proxied=True), [*JOB_QUEUES, "subscriber"]),
     "restarts": Part(behind_haproxy, [*REDIS_CLIENTS, "grpc"]),
     "restarts-tls": Part(partial(behind_haproxy, access=Access.TLS_AND_LOGIN), [*REDIS_CLIENTS, "grpc"]),
     "kills": Part(partial(behind_haproxy, kills=True), [*REDIS_CLIENTS, "grpc"]),
@@ -104,7 +106,7 @@ def parse_flags() -> argparse.Namespace:
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
     add("--restarts", type=count, default=30, help="restarts or kills in the last seven parts")
     add("--period", type=positive, default=0, help="seconds for each of them, so that these parts last equally long")
-    add("--minutes", type=count, default=60, help="the duration of the part soak")
+    add("--minutes", type=count, default=60, help="the duration of a soak")
     add("--seed", type=int, default=random.randrange(10**6), help="for the timing of the faults")
     add("--kills", type=count, default=5, help="leaders to kill in the part redelivery")
     add("--stalls", type=count, default=4, help="stalls for each row of the part stalls")

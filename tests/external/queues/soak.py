@@ -1,15 +1,16 @@
-"""The part soak of run.py: the live data is constant, so no resource of a node may keep growing."""
+"""The parts soak and proxy-soak of run.py: the live data is constant, so no resource of a node or a proxy may keep growing."""
 
 import contextlib
 import random
 import time
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from measuring import progress
 from parts import report
-from processes import Scratch
+from processes import HOST, Process, Scratch
+from resp import call
 from rounds import table
 from servers import VOTERS, Cluster
 from workload import Workload, at_port
@@ -33,19 +34,24 @@ def disk_kib(folder: Path) -> int:
     return total // 1024
 
 
-def usage(cluster: Cluster) -> Usage:
-    figures = {}
-    for node in SURVIVORS:
-        process = cluster.nodes[node]
+def usage(cluster: Cluster, proxies: Mapping[str, Process]) -> Usage:
+    figures = {f"node {node}: disk, KiB": disk_kib(cluster.folders[node]) for node in SURVIVORS}
+    processes = {f"node {node}": cluster.nodes[node] for node in SURVIVORS}
+    for name, process in {**processes, **proxies}.items():
         proc = Path(f"/proc/{process.child.pid}")
-        figures[f"node {node}: memory, KiB"] = process.figure("status", "RssAnon")
-        figures[f"node {node}: disk, KiB"] = disk_kib(cluster.folders[node])
-        figures[f"node {node}: threads"] = len(list((proc / "task").iterdir()))
-        figures[f"node {node}: descriptors"] = len(list((proc / "fd").iterdir()))
+        figures[f"{name}: memory, KiB"] = process.figure("status", "RssAnon")
+        figures[f"{name}: threads"] = len(list((proc / "task").iterdir()))
+        figures[f"{name}: descriptors"] = len(list((proc / "fd").iterdir()))
     return figures
 
 
-def peak_usage(cluster: Cluster, workload: Workload, seconds: float, chance: random.Random) -> Usage:
+def start_proxy(cluster: Cluster, server: Path, port: int) -> Process:
+    process = cluster.scratch.start([server, "proxy", "--endpoints", f"{HOST}:{cluster.ports[RESTARTED]}", "--listen", f"{HOST}:{port}"])
+    cluster.scratch.wait_for("the proxy", lambda: call(port, [["PING"]]))
+    return process
+
+
+def peak_usage(cluster: Cluster, proxies: Mapping[str, Process], workload: Workload, seconds: float, chance: random.Random) -> Usage:
     """The restarted node leads before it is killed, so that the survivors take turns as leader."""
     samples = []
     end = time.monotonic() + seconds
@@ -54,19 +60,21 @@ def peak_usage(cluster: Cluster, workload: Workload, seconds: float, chance: ran
         cluster.fail(RESTARTED, "kill", chance)
         for _ in range(SECONDS_BETWEEN_RESTARTS):
             workload.flow(1)
-            samples.append(usage(cluster))
+            samples.append(usage(cluster, proxies))
     return {name: max(sample[name] for sample in samples) for name in samples[0]}
 
 
-def soak(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool:
+def soak(scratch: Scratch, names: Sequence[str], options: Namespace, is_proxied: bool = False) -> bool:
     cluster = Cluster(scratch, options.server, flags=FLAGS)
     environment = {**at_port(cluster.ports[cluster.home]), "QUEUE_FORGETS": "yes", "QUEUE_PADDING": "x" * 2000}
-    workload = Workload(scratch, names, options.rate, environment)
+    ports = {name: scratch.port() for name in names if is_proxied}
+    proxies = {f"proxy of {name}": start_proxy(cluster, options.server, port) for name, port in ports.items()}
+    workload = Workload(scratch, names, options.rate, environment, ports)
     chance = random.Random(options.seed)
     thirds = []
     for third in range(3):
         progress(f"third {third + 1} of {options.minutes} minutes")
-        thirds.append(peak_usage(cluster, workload, options.minutes * 60 / 3, chance))
+        thirds.append(peak_usage(cluster, proxies, workload, options.minutes * 60 / 3, chance))
     workload.finish(options.patience)
     report(f"ApexKV for {options.minutes} minutes, while one node is killed again and again", workload)
     _, middle, last = thirds

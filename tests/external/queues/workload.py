@@ -109,9 +109,14 @@ class Application:
 
 
 class Workload:
-    def __init__(self, scratch: Scratch, names: Sequence[str], rate: float, environment: Mapping[str, str]) -> None:
+    def __init__(
+        self, scratch: Scratch, names: Sequence[str], rate: float, environment: Mapping[str, str], ports: Mapping[str, int] | None = None
+    ) -> None:
+        """With `ports`, each application connects to its own port."""
         self.scratch = scratch
-        self.applications = [Application(scratch, name, rate, environment) for name in names]
+        self.applications = [
+            Application(scratch, name, rate, {**environment, **at_port(ports[name])} if ports else environment) for name in names
+        ]
         for app in self.applications:
             app.start_workers(scratch)
         self.wait_for("the workers", lambda app: app.journal.events["ready"] >= len(app.workers))
