@@ -159,7 +159,7 @@ build-guided: python $(if $(NEW),,bench-build)
 	--scratch-in $(SCRATCH)
 
 python:
-	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.10 or later' >&2; exit 1; }
+	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.9 or later' >&2; exit 1; }
 
 # A first build of the tests is much quicker without the means for a quick second one. INCREMENTAL=1 keeps those.
 ifneq ($(INCREMENTAL),1)

@@ -1,5 +1,7 @@
 """Scratch processes on loopback. They end with the program, however it ends; their files remain only after a SIGKILL."""
 
+from __future__ import annotations
+
 import contextlib
 import ctypes
 import os

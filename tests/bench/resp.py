@@ -3,14 +3,17 @@
 `Connection` leaves replies unparsed, so that Python's speed is no part of a measurement. `Client` parses them.
 """
 
+from __future__ import annotations
+
 import itertools
 import socket
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import Union
 
 from processes import HOST, TIMEOUT_SECONDS, Failure
 
-Argument = bytes | str | int
+Argument = Union[bytes, str, int]
 Request = Sequence[Argument]
 
 REPLY_TIMEOUT_SECONDS = 60.0
@@ -41,7 +44,11 @@ def transaction(commands: Iterable[bytes]) -> bytes:
 
 
 def alternate(first: Iterable[Argument], second: Iterable[Argument]) -> list[Argument]:
-    return list(itertools.chain.from_iterable(zip(first, second, strict=True)))
+    arguments = 2 * list(first)
+    # A slice with a step refuses a list of another length.
+    arguments[::2] = arguments[: len(arguments) // 2]
+    arguments[1::2] = second
+    return arguments
 
 
 def strings(reply: bytes) -> list[bytes]:
@@ -71,7 +78,7 @@ class Connection:
         self.socket = socket.create_connection((HOST, port), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
-    def __enter__(self) -> "Connection":
+    def __enter__(self) -> Connection:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -140,7 +147,7 @@ class Error:
         return self.text
 
 
-Reply = Status | Error | str | int | None | list["Reply"]
+Reply = Union[Status, Error, str, int, None, list["Reply"]]
 
 OK = Status("OK")
 # Stands for each reply that is missing at the end of a connection.
@@ -165,7 +172,7 @@ class Client:
         self.socket = Connection(port, TIMEOUT_SECONDS).socket
         self.input = self.socket.makefile("rb")
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -183,20 +190,20 @@ class Client:
         line = self.input.readline().decode(errors="replace")
         if not line.endswith("\r\n"):
             return CLOSED
-        match line[0], line[1:-2]:
-            case "+", text:
-                return Status(text)
-            case "-", text:
-                return Error(text)
-            case ":", number:
-                return int(number)
-            case "$" | "*", "-1":
-                return None
-            case "$", length:
-                data = self.input.read(int(length))
-                return data.decode(errors="replace") if self.input.readline() else CLOSED
-            case "*", length:
-                return [self.receive() for _ in range(int(length))]
+        kind, text = line[0], line[1:-2]
+        if kind == "+":
+            return Status(text)
+        if kind == "-":
+            return Error(text)
+        if kind == ":":
+            return int(text)
+        if kind in "$*" and text == "-1":
+            return None
+        if kind == "$":
+            data = self.input.read(int(text))
+            return data.decode(errors="replace") if self.input.readline() else CLOSED
+        if kind == "*":
+            return [self.receive() for _ in range(int(text))]
         raise Failure(f"a reply is not RESP2: {line!r:.200}")
 
     def require(self, what: Argument) -> Reply:

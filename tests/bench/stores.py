@@ -1,5 +1,7 @@
 """The stores under test, on loopback and with default settings, except that Redis syncs every write."""
 
+from __future__ import annotations
+
 import json
 import time
 import urllib.request

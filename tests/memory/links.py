@@ -1,5 +1,7 @@
 """One connection for each protocol, as root. Sending never blocks, so that one thread can start the calls of a whole crowd."""
 
+from __future__ import annotations
+
 import base64
 import contextlib
 import http.client
@@ -45,7 +47,7 @@ class Request:
     # The messages to read of a stream that never ends.
     messages: int | None = None
     # Continues a native conversation from the payload of its first response.
-    follow: Callable[["NativeLink", bytes], None] | None = None
+    follow: Callable[[NativeLink, bytes], None] | None = None
 
 
 class Link(io.RawIOBase):

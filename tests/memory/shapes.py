@@ -137,45 +137,44 @@ class Data:
             "string": ("SET", "text"), "hash": ("HSET", "fields"), "list": ("RPUSH", "values"), "set": ("SADD", "members"),
             "zset": ("ZADD", "scored"), "geo": ("GEOADD", "places"), "hll": ("PFADD", "names"),
         }
-        match kind:
-            case "new" | "newkeys" | "moved" | "everything":
-                pass
-            case "keys":
-                self.store("MSET", [], alternate(self.keys(kind), words["values"]))
-            case "stream":
-                add = "for n = 1, ARGV[1] do redis.call('XADD', KEYS[1], n .. '-0', ARGV[2], ARGV[3]) end"
-                self.store("EVAL", [], [add, 1, key, self.shape.count, self.names[0], self.value])
-                self.store("XGROUP CREATE", [key], ["unread", 0])
-                self.store("XGROUP CREATE", [key], ["pending", 0])
-                self.store("XREADGROUP GROUP pending reader STREAMS", [key], [">"])
-            case "dump":
-                return nodes.redis(command("DUMP", self.read("hash"))).split(b"\r\n", 1)[1][:-2]
-            case "sha":
-                return nodes.redis(command("SCRIPT LOAD", *words["source"])).split()[1]
-            case "function":
-                nodes.redis(command("FUNCTION LOAD REPLACE", *words["library"]))
-                return "f"
-            case "leader":
-                self.changed.add(kind)
-                return nodes.redis(command("CLUSTER MYID")).split()[1]
-            case "lease":
-                nodes.etcd("lease/grant", ID=LEASE, TTL=100_000)
-                return LEASE
-            case "leased":
-                lease = int(nodes.etcd("lease/grant", TTL=100_000)["ID"])
-                for batch in batches(self.keys(kind), TXN_ITEMS):
-                    nodes.etcd("kv/txn", success=[{"request_put": {"key": name, "lease": lease}} for name in batch])
-                return lease
-            case "election":
-                leader = nodes.etcd("election/campaign", name=key, lease=self.read("lease"), value=self.text)["leader"]
-                return {"name": key, "key": b"%b/%x" % (key, LEASE), "rev": int(leader["rev"]), "lease": LEASE}
-            case "history":
-                self.changed.add(kind)
-                before = nodes.etcd("kv/put", key=b"revision")["header"]
-                self.store("MSET", [], alternate(self.keys(kind), words["values"]))
-                return {field: int(number) for field, number in before.items()}
-            case _:
-                self.store(plain[kind][0], [key], words[plain[kind][1]])
+        if kind in ("new", "newkeys", "moved", "everything"):
+            pass
+        elif kind == "keys":
+            self.store("MSET", [], alternate(self.keys(kind), words["values"]))
+        elif kind == "stream":
+            add = "for n = 1, ARGV[1] do redis.call('XADD', KEYS[1], n .. '-0', ARGV[2], ARGV[3]) end"
+            self.store("EVAL", [], [add, 1, key, self.shape.count, self.names[0], self.value])
+            self.store("XGROUP CREATE", [key], ["unread", 0])
+            self.store("XGROUP CREATE", [key], ["pending", 0])
+            self.store("XREADGROUP GROUP pending reader STREAMS", [key], [">"])
+        elif kind == "dump":
+            return nodes.redis(command("DUMP", self.read("hash"))).split(b"\r\n", 1)[1][:-2]
+        elif kind == "sha":
+            return nodes.redis(command("SCRIPT LOAD", *words["source"])).split()[1]
+        elif kind == "function":
+            nodes.redis(command("FUNCTION LOAD REPLACE", *words["library"]))
+            return "f"
+        elif kind == "leader":
+            self.changed.add(kind)
+            return nodes.redis(command("CLUSTER MYID")).split()[1]
+        elif kind == "lease":
+            nodes.etcd("lease/grant", ID=LEASE, TTL=100_000)
+            return LEASE
+        elif kind == "leased":
+            lease = int(nodes.etcd("lease/grant", TTL=100_000)["ID"])
+            for batch in batches(self.keys(kind), TXN_ITEMS):
+                nodes.etcd("kv/txn", success=[{"request_put": {"key": name, "lease": lease}} for name in batch])
+            return lease
+        elif kind == "election":
+            leader = nodes.etcd("election/campaign", name=key, lease=self.read("lease"), value=self.text)["leader"]
+            return {"name": key, "key": b"%b/%x" % (key, LEASE), "rev": int(leader["rev"]), "lease": LEASE}
+        elif kind == "history":
+            self.changed.add(kind)
+            before = nodes.etcd("kv/put", key=b"revision")["header"]
+            self.store("MSET", [], alternate(self.keys(kind), words["values"]))
+            return {field: int(number) for field, number in before.items()}
+        else:
+            self.store(plain[kind][0], [key], words[plain[kind][1]])
         return None
 
     def drop_changed(self) -> None:
