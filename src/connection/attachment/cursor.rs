@@ -64,3 +64,6 @@ impl Cursor {
         Ok(cursor)
     }
 }
+
+#[cfg(test)]
+mod tests;

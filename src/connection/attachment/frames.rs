@@ -275,3 +275,6 @@ impl<'a> Checkpoint<'a> {
         Ok(checkpoint)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -118,13 +118,16 @@ pub(crate) struct Attachment {
     checkpointed_at: Option<Instant>,
 }
 
+/// The source of a connection's request ids. The log shows the source, and must not reveal the secret.
+fn source_of(secret: u128) -> u64 {
+    LE::read_u64(&Sha256::digest(secret.to_le_bytes()))
+}
+
 impl Attachment {
     pub(crate) fn new(framing: Arc<Framing>, greeting: &Greeting, cursor: Cursor) -> Attachment {
-        // The log shows the source, and must not reveal the secret.
-        let source = LE::read_u64(&Sha256::digest(greeting.secret.to_le_bytes()));
         Attachment {
             framing,
-            first_id: RequestId::first_of_attachment(source, greeting.attachment),
+            first_id: RequestId::first_of_attachment(source_of(greeting.secret), greeting.attachment),
             floor: greeting.floor.filter(|_| cursor.is_user),
             cursor,
             consumed: 0,
@@ -346,3 +349,6 @@ impl Attachment {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -136,6 +136,24 @@ fn this_release_sends_the_chunks_and_headers_of_0_4_0() {
     fixture::assert_released_frames("0.4.0/link_frames", &frames);
 }
 
+#[test]
+fn this_release_sends_and_understands_the_ordered_batches_of_0_5_0() {
+    let first = Some(RequestId { source: 5, number: 6 });
+    let ordered = BatchHeader {
+        client: 1,
+        term: 2,
+        timeout_ms: 3,
+        context: 4,
+        is_ordered: true,
+        first,
+        ..BatchHeader::default()
+    };
+    let mut bytes = Vec::new();
+    ordered.write(&ClientIdentity::Anonymous, &mut bytes);
+    assert!(BatchHeader::read(&mut Fields::new(&bytes)).is_ok_and(|read| read == (ordered, ClientIdentity::Anonymous)));
+    fixture::assert_released_frames("0.5.0/link_frames", &[bytes]);
+}
+
 /// The CRC is corrected after each change, so that the later checks are reached.
 #[test]
 fn changed_and_truncated_chunks_are_read_or_refused() {

@@ -4,16 +4,18 @@
 use std::fmt::Debug;
 
 use crate::error::Result;
+use crate::peers::wire::cursor::{self, CursorState, ScanPosition};
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::messages::{self, LinkFrame};
 use crate::peers::wire::read_lease;
 use crate::peers::wire::repair::{self, RepairFrame};
 use crate::peers::wire::snapshot::{self, Begin, SnapshotFrame};
+use crate::peers::wire::snapshot_offer::{self, Offer, OfferFrame};
 use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, TermRun};
 use crate::replica::event::{DataStatus, ReplicaMessage};
 use crate::replica::read_lease::shared::{Ask, ReadLeaseMessage};
 use crate::runtime::fixture::assert_released_frames;
-use crate::storage::compaction::snapshot::SnapshotPosition;
+use crate::storage::compaction::snapshot::{SnapshotPosition, SnapshotSize};
 use crate::storage::files::membership::MembershipEntry;
 use crate::storage::files::record::{Operation, encode_operation, seal};
 use crate::storage::files::state_hash::{Checkpoint, StateHash};
@@ -141,4 +143,24 @@ fn this_release_sends_and_understands_the_read_lease_frames_of_0_2_0() {
     let frames = [ReadLeaseMessage::Ask(ask), ReadLeaseMessage::Grant(ask)]
         .map(|message| round_trip(&message, read_lease::encode, decode));
     assert_released_frames("0.2.0/read_lease_frames", &frames);
+}
+
+#[test]
+fn this_release_sends_and_understands_the_scan_cursors_of_0_5_0() {
+    let decode = |frame| Ok(cursor::decode(&frame)?.expect("the frame of a cursor"));
+    let frames = [false, true].map(|is_spent| {
+        let position = ScanPosition { after: b"key"[..].into(), fewest_left: 5 };
+        round_trip(&CursorState { cursor: 2, previous: 3, rank: 4, is_spent, position }, cursor::encode, decode)
+    });
+    assert_released_frames("0.5.0/scan_cursor_frames", &frames);
+}
+
+#[test]
+fn this_release_sends_and_understands_the_snapshot_offers_of_0_5_0() {
+    let size = SnapshotSize { record_bytes: 2, hint_bytes: 3 };
+    let offer = |is_checked| OfferFrame::Offer(Offer { size, is_checked });
+    let decode = |frame| Ok(snapshot_offer::decode(&frame)?.expect("a frame of snapshot offers"));
+    let frames = [offer(false), offer(true), OfferFrame::CheckFirst]
+        .map(|message| round_trip(&message, snapshot_offer::encode, decode));
+    assert_released_frames("0.5.0/snapshot_offer_frames", &frames);
 }

@@ -1,6 +1,7 @@
 //! The exact bytes of greetings, what other releases may send, and that nothing after unsupported versions is read.
 
 use super::*;
+use crate::runtime::fixture::assert_released_frames;
 use crate::storage::recovery::directory::InitialMember;
 
 fn hello() -> Hello {
@@ -141,4 +142,15 @@ fn unordered_tags_and_truncated_items_are_refused() {
     for tail in [&b"\x0b\0\0\0"[..], b"\x01\0\0\0", b"\x0c\0\x05\0shor", b"\x0c"] {
         assert!(decode([&good, tail].concat()).is_err(), "{tail:?}");
     }
+}
+
+#[test]
+fn this_release_sends_and_understands_the_feature_bits_of_0_5_0() {
+    let mut heads = Vec::new();
+    for features in [TAKES_SNAPSHOT_OFFERS, TAKES_CURSORS, ORDERS_POPS, SERVES_PROXIES, CONTINUES_TRANSFERS] {
+        let greeting = Greeting::Hello(Box::new(Hello { features, ..hello() }));
+        assert_eq!(decode(head(&greeting)).expect("a valid greeting"), greeting);
+        heads.push(head(&greeting));
+    }
+    assert_released_frames("0.5.0/peer_greetings", &heads);
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::runtime::fixture::assert_released_frames;
 
 fn stats() -> NodeStats {
     NodeStats {
@@ -63,6 +64,30 @@ fn the_extras_are_further_tags() {
         assert_eq!(extras(&frame), Some(sent));
         assert_eq!(NodeStats::decode(&mut Fields::new(&frame.head[1..])).expect("it follows the format"), stats());
     }
+}
+
+#[test]
+fn this_release_sends_and_understands_the_node_stats_of_0_5_0() {
+    let connected =
+        TransferReport { sender: NodeId(28), last: 29, worked_ms: 30, is_connected: true, is_delivered: false };
+    let delivered = TransferReport { is_connected: false, is_delivered: true, ..connected };
+    let mut frames = Vec::new();
+    for (offered, transfer) in [(None, None), (Some(27), Some(connected)), (None, Some(delivered))] {
+        let sent = StatsExtras {
+            links: Some(vec![NodeId(20), NodeId(21)]),
+            carried_ms: Some(22),
+            free_memory: Some(23),
+            index_stop: Some(24),
+            log: Some(LogReport { committed: 25, durable: 26, offered, transfer }),
+            ..StatsExtras::default()
+        };
+        let mut bytes = Vec::new();
+        encode(&mut bytes, &stats(), &sent).expect("it fits a frame");
+        let frame = frame::read(&mut &bytes[..]).expect("intact").expect("one frame");
+        assert_eq!(extras(&frame), Some(sent));
+        frames.push(bytes);
+    }
+    assert_released_frames("0.5.0/node_stats_frames", &frames);
 }
 
 /// Nodes of different releases read each other's stats, so these bytes must never change.

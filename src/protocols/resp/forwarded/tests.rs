@@ -79,3 +79,18 @@ fn no_part_of_a_transaction_runs_unless_all_of_it_is_parsed() {
     let requests = decode(&bytes[..bytes.len() - 1], 2, &node);
     assert!(matches!(&requests[..], [Request { action: Action::Done(_), .. }]), "{requests:?}");
 }
+
+/// The tag of a reply format travels as the context of a batch.
+#[test]
+fn this_release_sends_and_understands_the_reply_formats_of_0_5_0() {
+    use crate::protocols::resp::encode::hide;
+    let node = SharedState::default();
+    let bytes = wire(Action::Call(call_at(&node, &["LPOP", "key"])), false);
+    let mut contexts = Vec::new();
+    for bit in [hide::INTERIM, hide::OUTAGE, hide::UNKNOWN, hide::ALL, hide::MISSING_RECEIPT] {
+        let context = encode::format(2 | bit).tag;
+        assert_eq!(decode(&bytes, context, &node)[0].format.tag, context);
+        contexts.push(context.to_le_bytes().to_vec());
+    }
+    assert_released_frames("0.5.0/reply_formats", &contexts);
+}

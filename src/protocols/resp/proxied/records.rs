@@ -118,3 +118,6 @@ pub(crate) fn fuzz(mut input: &[u8]) -> bool {
     }
     input.is_empty()
 }
+
+#[cfg(test)]
+mod tests;
