@@ -1,9 +1,10 @@
-//! Data directories, backups and archives that releases wrote at their highest feature level, opened by real processes.
-//! Every later release must pass these tests.
+//! Data directories, backups, archives and undo files that releases wrote at their highest feature level, opened by
+//! real processes. Every later release must pass these tests.
 
 use super::fixtures;
 use super::unpacked::unpacked;
 use crate::clients::outages::restart_with_clocks;
+use crate::comparison::client::{expect, output_of};
 use crate::etcd::resumes;
 use crate::harness::node::TIMEOUT;
 use crate::harness::raw::{OK, RawClient};
@@ -14,6 +15,7 @@ use apexkv_chaos::etcd;
 use apexkv_client::protocol::coordination::{SESSION, SESSION_QUERY};
 use apexkv_client::protocol::{Extension, Status};
 use apexkv_client::{Client, Error, LeaseId};
+use apexkv_kit::ports;
 use apexkv_kit::resp::encode;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -31,6 +33,7 @@ struct Release {
 const LEVEL_2: Release = Release { version: "0.2.0", level: 2 };
 const LEVEL_3: Release = Release { version: "0.3.0", level: 3 };
 const LEVEL_4: Release = Release { version: "0.4.0", level: 4 };
+const WITH_PROXY: Release = Release { version: "0.5.0", level: 4 };
 
 impl Release {
     fn text(&self, name: &str) -> String {
@@ -317,4 +320,78 @@ fn the_archive_of_0_4_0_is_restored_whole() {
     let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
     restore(&cluster, &unpack_archive(&LEVEL_4, &cluster), &PAUSED);
     assert_serves(&LEVEL_4, cluster);
+}
+
+#[test]
+fn the_directories_of_0_5_0_open_whole_and_with_their_watch_floor() {
+    let cluster = assert_directories_open(&WITH_PROXY);
+    assert!(!resumes_compacted_watch(&WITH_PROXY, &cluster));
+}
+
+#[test]
+fn the_backup_of_0_5_0_is_restored_whole() {
+    assert_backup_is_restored(&WITH_PROXY);
+}
+
+#[test]
+fn the_archive_of_0_5_0_is_restored_whole() {
+    let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
+    restore(&cluster, &unpack_archive(&WITH_PROXY, &cluster), &PAUSED);
+    assert_serves(&WITH_PROXY, cluster);
+}
+
+fn programs_folder() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_apexkv")).parent().expect("the server is in a folder")
+}
+
+/// Starts a node with the release's undo file in its scratch directory.
+fn undo_target(release: &Release) -> Cluster {
+    let cluster = Cluster::single(&[]);
+    let file = cluster.scratch().join("undo.jsonl");
+    std::fs::write(file, release.text("undo.jsonl")).expect("the scratch directory is writable");
+    // A move replaces no Lua scripts, so an undo file has none.
+    let mut redis = cluster.nodes[0].redis();
+    for place in ["merged:", "hinted:", "logged:"] {
+        let script = format!("return '{place}'");
+        assert!(matches!(redis.call(&["SCRIPT", "LOAD", script.as_str()]), Ok(Reply::Text(_))));
+    }
+    cluster
+}
+
+fn run_undo_command(cluster: &Cluster, command: &mut Command) {
+    command.current_dir(cluster.scratch()).env("APEXKV_TIMEOUT", "20s");
+    command.env("XDG_STATE_HOME", cluster.scratch()).env("TMPDIR", cluster.scratch());
+    expect(output_of(command), 0, "");
+}
+
+#[test]
+fn the_undo_file_of_0_5_0_is_restored_by_its_printed_command() {
+    let cluster = undo_target(&WITH_PROXY);
+    let address = &cluster.nodes[0].client_address;
+    let expected = WITH_PROXY.expected();
+    let mut command = Command::new(programs_folder().join("apexkv-client"));
+    for argument in expected["undo_arguments"].as_array().expect("a list") {
+        command.arg(argument.as_str().expect("a word").replace("ADDRESS", address).replace("FILE", "undo.jsonl"));
+    }
+    run_undo_command(&cluster, &mut command);
+    assert_redis_replies(&WITH_PROXY, address);
+}
+
+/// The node stands in for a Redis.
+#[test]
+fn the_undo_script_of_0_5_0_runs_with_the_programs_of_this_release() {
+    let cluster = undo_target(&WITH_PROXY);
+    let address = &cluster.nodes[0].client_address;
+    let mut script = WITH_PROXY.text("undo_script").replace("@PROGRAMS@", "$PROGRAMS");
+    while script.contains("@ADDRESS@") {
+        script = script.replacen("@ADDRESS@", &ports::reserve().to_string(), 1);
+    }
+    std::fs::write(cluster.scratch().join("undo.sh"), script).expect("the scratch directory is writable");
+    for database in [0, 15] {
+        let url = format!("redis://{address}/{database}");
+        let mut shell = Command::new("sh");
+        shell.args(["undo.sh", "--to", url.as_str(), "--replace"]).env("PROGRAMS", programs_folder());
+        run_undo_command(&cluster, &mut shell);
+    }
+    assert_redis_replies(&WITH_PROXY, address);
 }
