@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 /// An archiver reports every 10 s. It counts as connected for this long after its position has changed.
 const CONNECTED_TIME: Duration = Duration::from_secs(60);
+/// No log reaches this index, and sums with it cannot overflow.
+const INDEX_MAX: u64 = 1 << 62;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArchivePosition {
@@ -34,6 +36,8 @@ impl ArchivePosition {
     fn decode(value: &[u8]) -> Option<ArchivePosition> {
         let value: &[u8; 48] = value.first_chunk()?;
         let [index, unix_ms, gaps, id] = [16, 24, 32, 40].map(|at| LE::read_u64(&value[at..]));
+        // The index comes from a client.
+        let index = index.min(INDEX_MAX);
         Some(ArchivePosition { cluster: LE::read_u128(value), index, unix_ms, gaps, id })
     }
 }

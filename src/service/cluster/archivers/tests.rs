@@ -13,3 +13,11 @@ fn only_an_archiver_that_advances_counts_as_connected() {
     assert_eq!(slowest([15, 30], 110), Some(15));
     assert_eq!(slowest([15, 30], 120), None);
 }
+
+#[test]
+fn a_stored_position_leaves_room_for_the_next_index() {
+    for (stored, read) in [(7, 7), (INDEX_MAX, INDEX_MAX), (u64::MAX, INDEX_MAX)] {
+        let position = ArchivePosition { cluster: 1, index: stored, unix_ms: 2, gaps: 3, id: 4 };
+        assert_eq!(ArchivePosition::decode(&position.encode()).map(|position| position.index), Some(read));
+    }
+}
