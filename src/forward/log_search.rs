@@ -170,7 +170,7 @@ impl LogSearch {
     pub(crate) fn find(&self, node: &NodeContext, query: Query) -> Result<FoundReplies, SearchError> {
         let source = query.source;
         let mut state = self.state.lock();
-        state.queries.add(query, &node.outlet.memory.output);
+        state.queries.add(query, &node.outlet.memory.recovered);
         loop {
             if let Some(result) = state.queries.take_result(source) {
                 return result;

@@ -1,4 +1,4 @@
-//! The node's memory for clients: one total, divided into four shares, and two more for watches and messages.
+//! The node's memory for clients: one total, divided into four shares, and three more for other uses.
 //!
 //! | share | holds | when it is exhausted |
 //! |---|---|---|
@@ -8,6 +8,7 @@
 //! | session | MULTI, WATCH, subscriptions and tracked keys | the command is refused, or a cache is flushed |
 //! | watch | watches on ranges of keys, and their unsent messages | watches wait, and the watcher that is blocked longest is evicted |
 //! | message | unsent pub/sub messages, also on links | the subscriber that is furthest behind is evicted |
+//! | recovered | replies from the log that wait for a proxy's resent commands | the proxy attaches again |
 //!
 //! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding
 //! links never wait for a share. While the [node is short of memory](crate::runtime::memory), the shares shrink.
@@ -39,6 +40,8 @@ pub(crate) struct ClientMemory {
     pub(crate) session: Share,
     pub(crate) watch: Share,
     pub(crate) message: Share,
+    /// Apart from the output share, because no eviction frees these replies.
+    pub(crate) recovered: Share,
     pub(crate) message_holders: Arc<MessageHolders>,
 }
 
@@ -62,6 +65,7 @@ impl ClientMemory {
             session: Share::new(limit(|shares| shares.session), Arc::default()),
             watch: Share::new(limit(|shares| shares.watch), Arc::default()),
             message: Share::new(limit(|shares| shares.message), Arc::default()),
+            recovered: Share::new(limit(|shares| shares.output / 2), Arc::default()),
             message_holders: Arc::default(),
         }
     }

@@ -419,7 +419,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             if attachment.is_checkpoint_due(false) {
                 attachment.send_checkpoint(pipeline, Demand::Nothing)?;
             }
-            if !input.bytes().is_empty() {
+            if !input.bytes().is_empty() || attachment.answers_from_log() {
                 self.frames.deadline(self.client, input)?;
             } else if !is_idle && began.elapsed() >= self.client.node().shared.limits.idle_time {
                 is_idle = true;
