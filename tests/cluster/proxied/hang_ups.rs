@@ -6,8 +6,12 @@ use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::Redis;
 use apexkv_kit::redis::open_socket;
 use apexkv_kit::wait_until;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::Shutdown;
+use std::time::Duration;
+
+/// A node keeps the commands of a client that has hung up waiting for so long.
+const HUNG_UP_WAIT: Duration = Duration::from_millis(900);
 
 fn started() -> (Cluster, ProxyProcess) {
     let mut cluster = Cluster::new(1).with_flags(&["--request-timeout", "10m"]);
@@ -17,26 +21,29 @@ fn started() -> (Cluster, ProxyProcess) {
 }
 
 #[test]
-fn an_abandoned_command_does_not_wait_behind_a_long_script() {
+fn an_abandoned_pipeline_does_not_run_after_a_long_script() {
     let (cluster, proxy) = started();
     let node = &cluster.nodes[0];
-    let mut script = node.redis();
-    script.send(&["EVAL repeat(type)(1)until(false) 0"]).expect("the node reads");
-
-    // The hang-up reaches the leader before the command of a new connection, and else after the command.
+    // The hang-up of a new connection reaches the leader before its commands.
     for is_attached in [false, true] {
-        wait_until("a command is dropped", || {
-            let socket = open_socket(&proxy.address).expect("the proxy listens");
+        // On a busy machine, the pipeline may come before the script, or too late.
+        wait_until("a pipeline is dropped", || {
+            run_all(&mut node.redis(), "DEL a b");
+            let mut script = node.redis();
+            script.send(&["EVAL repeat(type)(1)until(false) 0"]).expect("the node reads");
+            let mut socket = open_socket(&proxy.address).expect("the proxy listens");
             let mut redis = Redis::over(socket.try_clone().expect("a descriptor"));
             if is_attached {
                 run_all(&mut redis, "PING");
             }
-            redis.send(&["INCR n"]).expect("the proxy reads");
+            redis.send(&["INCR a", "PING", "INCR b"]).expect("the proxy reads");
             socket.shutdown(Shutdown::Write).expect("the socket is open");
-            redis.next_wire().starts_with('-')
+            std::thread::sleep(2 * HUNG_UP_WAIT);
+            wait_until("the script is killed", || node.redis().wire("SCRIPT KILL") == "+OK");
+            socket.read_to_end(&mut Vec::new()).expect("the proxy closes the connection");
+            node.redis().wire("EXISTS a b") == ":0"
         });
     }
-    run_all(&mut node.redis(), "SCRIPT KILL");
 }
 
 #[test]

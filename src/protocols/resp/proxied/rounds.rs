@@ -253,11 +253,18 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         self.frames.take_hang_up(self.client)?;
         let principal = self.client.session.caller.principal();
         let (attachment, pipeline) = self.client.attached();
-        pipeline.begin(Some(Instant::now()));
+        let began = Instant::now();
+        pipeline.begin(Some(began));
         let submitted = attachment.submit(pipeline, requests, &principal)?;
         let answered = attachment.wait_for_replies(pipeline, submitted)?;
         attachment.check_replies(pipeline)?;
         attachment.note_answered(answered);
+        // On a direct connection, the later commands of an abandoned pipeline would have timed out too.
+        let is_late = pipeline.node.shared.hung_up_wait().is_some_and(|wait| began.elapsed() >= wait);
+        let is_refused = || pipeline.replies.with(|slots| slots.statuses()).contains(Status::Busy);
+        if is_late && is_refused() && pipeline.replies.has_hung_up() {
+            return Err(Exit::Quit);
+        }
         Ok(answered)
     }
 
