@@ -48,12 +48,13 @@ impl StatsSampler {
             })
         };
         let store = status.member.get().map(|member| &member.store);
+        let quarantined = status.member.get().map_or(0, |member| member.peers.quarantined_bytes(position.floor));
         let stats = NodeStats {
             damaged: position.damage.is_some(),
             differs: position.state_hash_alarm.is_some() || status.position.fork().is_some(),
             keys: store.map_or(0, |store| store.keys_of_all_databases()),
             index_bytes: store.map_or(0, |store| store.index_bytes()),
-            disk_bytes: position.disk_bytes,
+            disk_bytes: position.disk_bytes + quarantined,
             uptime_ms: status.started.elapsed().as_millis() as u64,
             clients: metrics.connections_open.get() as u32,
             reads: rate(now.reads.count(), last.reads.count()),

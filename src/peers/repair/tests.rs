@@ -279,6 +279,19 @@ fn of_4096_ways_to_lose_copies_of_four_entries_2401_recover_and_1695_refuse() {
     }
 }
 
+#[test]
+fn quarantined_files_count_as_room_until_the_floor_is_reached() {
+    let records = records(&[1, 1, 2]);
+    let written = write(0, 3, &records, 1);
+    let device = SimulatedDisk::new(0);
+    device.restore(written.image);
+    corrupt(&device, &written.locations[0], records[0].len(), 0);
+    let directory = Directory::open(device.boot(), &id_of(0)).expect("the directory is intact");
+    let opened = directory.open_log(&OPTIONS).and_then(OpenOutcome::or_quarantine).expect("no disk fault");
+    assert_eq!(opened.snapshots.quarantined_bytes(opened.floor), OPTIONS.segment_bytes);
+    assert_eq!(opened.snapshots.quarantined_bytes(EntryId::default()), 0);
+}
+
 /// The logs ended differently before the corruption: the last entries are only on some nodes, never on a majority.
 #[test]
 fn corruption_of_uncommitted_entries_stops_no_node() {

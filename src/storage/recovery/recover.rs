@@ -284,6 +284,7 @@ impl UnopenedLog {
             has_overflowed: Arc::default(),
             sizes: Arc::default(),
             began_in_quarantine: writer.manifest.has_quarantined_files(),
+            quarantined_bytes: super::quarantine::quarantined_bytes(&*disk, &writer.manifest),
         };
         let floor = writer.manifest.floor;
         let seen = writer.manifest.seen(&bootstrap);

@@ -56,7 +56,8 @@ impl World {
             LogReport::of_old_release(position.applied)
         };
         let (free, _) = self.members[node].disk.free_bytes_and_size();
-        let room = room_without_files(free, position.disk_bytes, process.store.index_bytes());
+        let file_bytes = position.disk_bytes + process.snapshots.quarantined_bytes(position.floor);
+        let room = room_without_files(free, file_bytes, process.store.index_bytes());
         let room = process.has_new_release.then_some(room);
         for peer in 0..self.members.len() {
             if !self.is_blocked(node, peer)
