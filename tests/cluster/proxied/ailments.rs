@@ -254,6 +254,25 @@ fn resumptions_with_much_state_stay_within_their_grants() {
 }
 
 #[test]
+fn a_recovered_reply_that_is_not_fetched_stops_no_other_client() {
+    let (cluster, tap, proxy) = start(Cluster::new(1).with_flags(&["--memory=256MiB", "--retain-log-bytes=256MiB"]));
+    let mut other = cluster.nodes[0].redis();
+    // The item exceeds the output share.
+    let item = "x".repeat(25 << 20);
+    assert_eq!(other.call(&["RPUSH", "q", &item]).ok(), Some(Reply::Number(1)));
+    let mut worker = proxy.redis();
+    let trap = tap.trap(|frame| frame.kind == OUTPUT);
+    worker.send(&["LPOP q"]).expect("the proxy reads");
+    let lost_reply = trap.wait();
+    let trap = tap.trap(|frame| frame.kind == BATCH);
+    drop(lost_reply);
+    let resent_pop = trap.wait();
+    assert_eq!(other.wire("INCR n"), ":1");
+    drop(resent_pop);
+    assert!(worker.receive().is_ok_and(|reply| reply == Reply::text(&item)));
+}
+
+#[test]
 fn a_connection_outlives_a_new_ca_and_a_damaged_file_changes_nothing() {
     let program = Path::new(env!("CARGO_BIN_EXE_apexkv"));
     let mut cluster = Cluster::new(1);
