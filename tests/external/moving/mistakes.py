@@ -90,6 +90,21 @@ def running_save(stage: Stage) -> None:
     require(info(port)["aof_rewrites"] == "1", "the AOF is rewritten")
 
 
+def saved_source(stage: Stage) -> None:
+    """A save resets the count of changes by which a copy without --cut-over-on notices writes."""
+    port, _ = stage.start_redis()
+    run_redis(port, "RPUSH jobs a; SAVE")
+    board = Switchboard(stage.scratch, port)
+    board.hold_at(b"LRANGE")
+    tool = stage.scratch.start([*stage.cluster.client, "move", "copy", "--from", f"redis://{HOST}:{board.port}"])
+    board.wait_holding()
+    run_redis(port, "SET late 1; SAVE")
+    board.is_released.set()
+    stage.scratch.wait_for("the end", tool.has_finished)
+    done = tool.log.read_text().splitlines()[-1]
+    require("has saved during the copy" in done, f"the save is a caveat: {done}")
+
+
 def replica_fences(stage: Stage) -> None:
     """A replica's address that leads to another server is a caveat. The way back unfences the replica of a restarted primary."""
     port, primary = stage.start_redis("--repl-diskless-sync-delay", 0)
@@ -229,4 +244,4 @@ def etcd_v2_keys(stage: Stage) -> None:
 
 
 CASES = [questions, undo_with_login, racing_cache_entry, running_save, replica_fences, silent_replica, overlapping_moves]
-CASES += [misleading_addresses, self_signed_certificate, released_entries, etcd_v2_keys]
+CASES += [saved_source, misleading_addresses, self_signed_certificate, released_entries, etcd_v2_keys]

@@ -20,6 +20,11 @@ impl Info {
         self.field(name)?.parse().ok()
     }
 
+    /// Identifies the last save. A save resets the count of changes, and so hides writes.
+    pub(in crate::cli::transfer) fn last_save(&self) -> [Option<u64>; 2] {
+        ["rdb_last_save_time", "rdb_saves"].map(|name| self.number(name))
+    }
+
     /// Whether a hash has fields that expire, which Redis 7.4 and Valkey 9 count for each database.
     pub(in crate::cli::transfer) fn has_field_ttls(&self) -> bool {
         let databases = self.lines().filter(|line| line.starts_with("db"));

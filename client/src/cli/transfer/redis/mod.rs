@@ -71,12 +71,15 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
     if let Err(error) = before.0.as_ref().and(after.0.as_ref()) {
         loader.warn(&format!("cannot tell whether the source has evicted or changed keys: it refused INFO: {error}"));
     }
-    // A save resets this count.
     let changes = "rdb_changes_since_last_save";
     if after.field(changes).is_some_and(|count| count != "0" && Some(count) != before.field(changes)) {
         loader.warn(
             "the source was written to during the copy, which may lack these writes: stop the writers, and repeat the \
              import",
+        );
+    } else if after.0.is_ok() && before.0.is_ok() && after.last_save() != before.last_save() {
+        loader.warn(
+            "cannot tell whether the source was written to during the copy: a save has reset its count of changes",
         );
     }
     Ok(())

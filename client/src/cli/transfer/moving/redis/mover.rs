@@ -48,6 +48,8 @@ pub(in crate::cli::transfer::moving) struct RedisMover {
     rests: Rests,
     /// The source's count of changes at the end of the pass.
     changes: Option<u64>,
+    /// The source's last save at the start of the pass.
+    last_save: [Option<u64>; 2],
     source_health: Health,
     target_health: Health,
 }
@@ -80,6 +82,7 @@ impl RedisMover {
             databases: BTreeMap::new(),
             swaps: None,
             changes: None,
+            last_save: [None; 2],
             rests: Rests::new(Instant::now()),
         })
     }
@@ -205,6 +208,7 @@ impl RedisMover {
         if follows || self.source.is_apexkv {
             self.feed = Some(self.open_feed()?);
         }
+        self.last_save = self.source.info("persistence")?.last_save();
         let changes_before = self.count_changes()?;
         let may_delete = !self.writer.ledger.is_empty();
         self.copy_libraries()?;
@@ -544,7 +548,15 @@ impl Mover for RedisMover {
     }
 
     fn has_late_writes(&mut self) -> Result<bool, Setback> {
-        let Some(feed) = &self.feed else { return Ok(![self.changes, Some(0)].contains(&self.count_changes()?)) };
+        let Some(feed) = &self.feed else {
+            let changes = self.count_changes()?;
+            if self.source.info("persistence")?.last_save() != self.last_save {
+                self.progress.add_caveat(
+                    "the source has saved during the copy, which hides any writes; `move verify` shows what the target lacks",
+                );
+            }
+            return Ok(![self.changes, Some(0)].contains(&changes));
+        };
         feed.drain()?;
         let ledger = &self.writer.ledger;
         for names in Vec::from_iter(feed.take()?).chunks(NAMES_PER_STEP) {
