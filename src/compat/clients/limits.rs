@@ -126,6 +126,7 @@ impl ClientLimits {
             // An embedded port serves no watches.
             watch: Share::new(0, Arc::default()),
             message: Share::new(self.unsent_bytes_total / 2, Arc::default()),
+            recovered: Share::new(self.unsent_bytes_total / 2, Arc::default()),
             message_holders: Arc::default(),
         }
     }
