@@ -75,6 +75,7 @@ def main() -> None:
         "gitops": upgrades.gitops,
         "plain": installs.plain,
         "plain-gitops": upgrades.plain_gitops,
+        "plain-rollback": upgrades.plain_rollback,
         "single": installs.single,
         "cert-manager": installs.cert_manager,
         "image": installs.image,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import redis  # type: ignore[import-not-found, unused-ignore]
 from measuring import Object
-from release import CHART, GENERATE, SMALL, WAIT, Release, restarts
+from release import CHART, GENERATE, SMALL, WAIT, Release, is_ready, restarts
 
 BROKEN = "settings.no-such-flag=1"
 ORPHAN = "kubectl delete statefulset apexkv --cascade=orphan"
@@ -117,6 +117,12 @@ def wait_for_crashes(release: Release, count: int) -> None:
     release.wait(f"{count} crashing nodes", lambda: sum(restarts(pod) > 0 for pod in release.pods()) == count)
 
 
+def crash_all_nodes(release: Release) -> None:
+    release.upgrade(BROKEN, "--no-hooks")
+    release.sh("kubectl delete pod --ignore-not-found apexkv-{0..2}")
+    wait_for_crashes(release, 3)
+
+
 def repair(release: Release) -> None:
     release.install(flags=WAIT)
     release.fill()
@@ -133,11 +139,22 @@ def repair(release: Release) -> None:
     release.sh("helm rollback apexkv")
     release.expect("a rollback restarts only that node", len(release.uids() & before), 2)
 
-    release.upgrade(BROKEN, "--no-hooks")
-    release.sh("kubectl delete pod --ignore-not-found apexkv-{0..2}")
-    wait_for_crashes(release, 3)
+    crash_all_nodes(release)
     release.upgrade("settings.no-such-flag=false", WAIT)
     release.expect_intact("corrected values repair three crashing pods, with the waits of Flux")
+
+
+def plain_rollback(release: Release) -> None:
+    """The revision of a plain install has a Job that waits for a majority, and no ordinary Job that evicts pods."""
+    release.install_by_hand("replicas=3")
+    release.wait_for_voters()
+    release.fill()
+    crash_all_nodes(release)
+    release.sh(f"helm rollback apexkv --timeout=3m {WAIT}")
+    release.expect("a rollback that waits for Jobs repairs three crashing pods", sum(map(is_ready, release.pods())), 3)
+    release.expect_intact("it keeps the data")
+    release.expect("the right to create Jobs is gone", release.names("roles"), ["apexkv-rollout"])
+    release.wait("the rollback's Jobs to go", lambda: all("-ready-" in name for name in release.names("jobs")))
 
 
 def sync(release: Release, values: str) -> None:

@@ -16,6 +16,7 @@ refuse() {
 api() {
     case $1 in
         statefulsets*) group=apis/apps/v1 ;;
+        jobs*) group=apis/batch/v1 ;;
         certificates*) group=apis/cert-manager.io/v1 ;;
         *) group=api/v1 ;;
     esac

@@ -62,6 +62,14 @@ evict_next() {
     done
 }
 
+# A Job that starts before Helm has changed the StatefulSet must not roll out the values that Helm is about to replace.
+if [ -n "${CHECKSUM:-}" ]; then
+    echo "Waiting until Helm has changed the StatefulSet"
+    until state=$(get "statefulsets/$NAME") && [ "$(nested_field "$state" apexkv/checksum)" = "$CHECKSUM" ]; do
+        sleep 1
+    done
+fi
+
 while sleep 2; do
     state=$(get "statefulsets/$NAME") || continue
     if [ -z "$state" ] || [ "$(field "$state" observedGeneration)" != "$(field "$state" generation)" ]; then continue; fi

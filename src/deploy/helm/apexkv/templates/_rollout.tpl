@@ -1,4 +1,4 @@
-{{/* The Job that evicts outdated pods. Takes root, and optionally isHook. */}}
+{{/* The Job that evicts outdated pods. Takes root, and optionally isHook, or startsEarly for the Job that rollback.yaml creates. */}}
 {{- define "apexkv.rolloutJob" -}}
 apiVersion: batch/v1
 kind: Job
@@ -10,6 +10,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     # A sync that waits to start this hook would hold up the sync that corrects wrong values.
     argocd.argoproj.io/hook: Skip
+  {{- else if .startsEarly }}
+  generateName: {{ include "apexkv.name" .root }}-rollout-
   {{- else }}
   name: {{ include "apexkv.jobName" (list .root "rollout") }}
   {{- end }}
@@ -18,6 +20,9 @@ spec:
   activeDeadlineSeconds: {{ int .root.Values.rollout.deadlineSeconds }}
   {{- if .isHook }}
   ttlSecondsAfterFinished: 86400
+  {{- else if .startsEarly }}
+  # Helm does not know this Job, and would never delete it.
+  ttlSecondsAfterFinished: 0
   {{- end }}
   {{- include "apexkv.jobSpec" (dict "root" .root "component" "rollout") | nindent 2 }}
       containers:
@@ -25,4 +30,7 @@ spec:
           {{- include "apexkv.script" (list .root "rollout") | nindent 10 }}
             - {name: REPLICAS, value: {{ quote .root.Values.replicas }}}
             - {name: SCHEME, value: {{ include "apexkv.scheme" .root }}}
+            {{- if .startsEarly }}
+            - {name: CHECKSUM, value: {{ include "apexkv.checksum" .root | quote }}}
+            {{- end }}
 {{- end -}}
