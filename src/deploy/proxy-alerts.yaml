@@ -13,7 +13,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "The proxy {{ $labels.instance }} has closed connections: its log names the remedy" }
       - alert: ApexKVProxyCannotResume
-        expr: apexkv_proxy_relays_plainly == 1
+        expr: apexkv_proxy_relays_plainly == 1 or apexkv_proxy_relayed_connections > 0
         for: 1h
         labels: { severity: warning }
-        annotations: { summary: "The connections of the proxy {{ $labels.instance }} end with their node: finish the upgrade" }
+        annotations: { summary: "Connections of the proxy {{ $labels.instance }} end with their node: finish the upgrade, and reconnect" }

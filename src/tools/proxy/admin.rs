@@ -25,6 +25,8 @@ fn metrics(proxy: &Proxy) -> String {
     text.gauge("proxy_has_leader", "Whether a leader is reachable.", has_leader.into());
     text.gauge("proxy_relays_plainly", "Whether the cluster is too old to resume connections.", is_plain.into());
     text.gauge("proxy_connections", "Open connections of applications.", proxy.connections.count() as f64);
+    let relayed = proxy.connections.all().iter().filter(|application| application.is_relayed.load(SeqCst)).count();
+    text.gauge("proxy_relayed_connections", "Open connections that cannot resume.", relayed as f64);
     text.gauge("proxy_memory_bytes", "Buffered requests, replies and state.", proxy.memory.load(SeqCst) as f64);
     text.gauge("proxy_memory_limit_bytes", "The value of --memory.", proxy.settings.memory_max as f64);
     let pauses = proxy.pauses.get();

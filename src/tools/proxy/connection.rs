@@ -153,7 +153,8 @@ impl ProxiedConnection<'_> {
         self.was_paused |= self.state.is_paused();
         if self.state.needs_attachment() && !self.state.is_attached() {
             let deadline = *self.waiting_since.get_or_insert_with(Instant::now) + self.proxy.settings.patience;
-            return if Instant::now() < deadline { Ok(Some(deadline)) } else { Err(Close::NoResumption) };
+            let close = if self.route.target == Target::Unknown { Close::NoLeader } else { Close::NoResumption };
+            return if Instant::now() < deadline { Ok(Some(deadline)) } else { Err(close) };
         }
         self.end_pause();
         Ok(None)
@@ -268,6 +269,7 @@ impl ProxiedConnection<'_> {
 
     /// Passes the bytes of both sides on unchanged, until the node closes the connection.
     fn relay(&mut self, address: &NodeAddress) -> Result<Infallible, Close> {
+        self.application.is_relayed.store(true, SeqCst);
         let mut link = self.proxy.dial(address, SILENCE_MAX, &|| true).map_err(|_| Close::OldCluster)?;
         link.allow_backpressure().map_err(|_| Close::OldCluster)?;
         let mut is_open = true;

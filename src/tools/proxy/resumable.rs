@@ -70,7 +70,7 @@ impl Close {
                 ("memory", "it was the largest when memory ran out; read replies sooner, or raise --memory")
             }
             Close::OldCluster => {
-                ("old_cluster", "the leader cannot resume connections, or has failed; upgrade all nodes")
+                ("old_cluster", "it has met a leader that cannot resume connections; upgrade all nodes, and reconnect")
             }
             Close::OpenFiles => ("open_files", "the proxy has too few file descriptors; raise its ulimit -n"),
             Close::Protocol(reason) => ("protocol", reason),

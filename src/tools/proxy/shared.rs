@@ -35,11 +35,13 @@ pub(super) struct Application {
     pub(super) socket: TcpStream,
     memory: AtomicUsize,
     pub(super) is_evicted: AtomicBool,
+    /// A connection that has begun under an old leader can never resume.
+    pub(super) is_relayed: AtomicBool,
 }
 
 impl Application {
     pub(super) fn new(socket: TcpStream) -> Application {
-        Application { socket, memory: 0.into(), is_evicted: false.into() }
+        Application { socket, memory: 0.into(), is_evicted: false.into(), is_relayed: false.into() }
     }
 }
 

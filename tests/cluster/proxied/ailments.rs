@@ -319,4 +319,7 @@ fn connections_are_relayed_until_the_feature_level_has_origins() {
     wait_until("the proxy attaches", || proxy.metric("relays_plainly") == 0);
     assert!(shown(&proxy.redis().run("CLIENT LIST")).contains(" proxy="));
     assert_eq!(relayed.wire("PING"), "+PONG");
+    assert_eq!(proxy.metric("relayed_connections"), 1);
+    drop(relayed);
+    wait_until("all connections can resume", || proxy.metric("relayed_connections") == 0);
 }

@@ -380,6 +380,7 @@ tests:
       - { series: 'apexkv_proxy_has_leader{instance="p1"}', values: 0x90 }
       - { series: 'apexkv_proxy_closes_total{instance="p2",reason="memory"}', values: 0+1x90 }
       - { series: 'apexkv_proxy_relays_plainly{instance="p3"}', values: 1x90 }
+      - { series: 'apexkv_proxy_relayed_connections{instance="p4"}', values: 5x90 }
     promql_expr_test:
       - expr: *firing
         eval_time: 70m
@@ -387,3 +388,4 @@ tests:
           - { labels: '{alertname="ApexKVProxyHasNoLeader",instance="p1"}', value: 1 }
           - { labels: '{alertname="ApexKVProxyClosesConnections",instance="p2",reason="memory"}', value: 1 }
           - { labels: '{alertname="ApexKVProxyCannotResume",instance="p3"}', value: 1 }
+          - { labels: '{alertname="ApexKVProxyCannotResume",instance="p4"}', value: 1 }
