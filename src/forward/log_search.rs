@@ -20,6 +20,9 @@ use crate::storage::files::record::{self, Kind, Op, Record};
 use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;
 
+/// Each connection may recover so much, whatever the others hold.
+const SPARED_BYTES: usize = 16 << 10;
+
 /// What one connection asks. Each connection has one query at a time.
 pub(crate) struct Query {
     pub(crate) source: u64,
@@ -56,6 +59,23 @@ pub(crate) struct FoundReplies {
     memory: Reservation,
 }
 
+impl FoundReplies {
+    fn reserve(&mut self, bytes: usize) -> bool {
+        let total = self.memory.bytes() + bytes;
+        if total > SPARED_BYTES {
+            return self.memory.grow_unless_exhausted(bytes);
+        }
+        audit::extend(bytes);
+        self.memory.resize(total);
+        true
+    }
+
+    /// Whether these replies may keep other connections from resuming.
+    pub(crate) fn are_in_the_way(&self) -> bool {
+        self.memory.bytes() > SPARED_BYTES && self.memory.share().is_above(2)
+    }
+}
+
 struct OpenQuery {
     query: Query,
     /// The index through which the log has been searched.
@@ -79,7 +99,7 @@ impl OpenQuery {
         if command < self.query.first_command {
             return;
         }
-        if found.memory.grow_unless_exhausted(bytes + 2 * size_of::<Fate>()) {
+        if found.reserve(bytes + 2 * size_of::<Fate>()) {
             // Of the attempts of a blocked command, the last one counts.
             found.fates.insert(command, fate());
         } else {

@@ -46,6 +46,11 @@ impl Attachment {
         self.found = Some(found).filter(|found| !found.fates.is_empty());
     }
 
+    /// See [`FoundReplies::are_in_the_way`].
+    pub(crate) fn hinders_others(&self) -> bool {
+        self.found.as_ref().is_some_and(FoundReplies::are_in_the_way)
+    }
+
     /// Whether the log names this command, or a later one. Such a command must not run: a refused `SET k 1` would
     /// follow a committed `SET k 2`.
     pub(crate) fn is_final(&self, number: u64) -> bool {

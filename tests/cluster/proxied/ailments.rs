@@ -268,6 +268,11 @@ fn a_recovered_reply_that_is_not_fetched_stops_no_other_client() {
     drop(lost_reply);
     let resent_pop = trap.wait();
     assert_eq!(other.wire("INCR n"), ":1");
+    assert_eq!(tap.lose_reply(&mut proxy.redis(), "INCR n").next_wire(), ":2");
+    // A long reply waits until the leader has closed the stalled attachment.
+    let value = &item[..100_000];
+    run_all(&mut other, &format!("SET k {value}"));
+    assert!(tap.lose_reply(&mut proxy.redis(), "GETDEL k").next_wire().ends_with(value));
     drop(resent_pop);
     assert!(worker.receive().is_ok_and(|reply| reply == Reply::text(&item)));
 }
