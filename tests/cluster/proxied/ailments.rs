@@ -255,26 +255,33 @@ fn resumptions_with_much_state_stay_within_their_grants() {
 
 #[test]
 fn a_recovered_reply_that_is_not_fetched_stops_no_other_client() {
-    let (cluster, tap, proxy) = start(Cluster::new(1).with_flags(&["--memory=256MiB", "--retain-log-bytes=256MiB"]));
+    let (cluster, tap, proxy) =
+        start(Cluster::new(1).with_flags(&["--memory", "256MiB", "--retain-log-bytes", "256MiB"]));
     let mut other = cluster.nodes[0].redis();
-    // The item exceeds the output share.
-    let item = "x".repeat(25 << 20);
-    assert_eq!(other.call(&["RPUSH", "q", &item]).ok(), Some(Reply::Number(1)));
-    let mut worker = proxy.redis();
-    let trap = tap.trap(|frame| frame.kind == OUTPUT);
-    worker.send(&["LPOP q"]).expect("the proxy reads");
-    let lost_reply = trap.wait();
-    let trap = tap.trap(|frame| frame.kind == BATCH);
-    drop(lost_reply);
-    let resent_pop = trap.wait();
+    // Four of these items exhaust the share for recovered replies.
+    let item = "x".repeat(3 << 20);
+    let mut stalled = Vec::new();
+    for _ in 0..4 {
+        run_all(&mut other, &format!("RPUSH q {item}"));
+        let mut worker = proxy.redis();
+        let trap = tap.trap(|frame| frame.kind == OUTPUT);
+        worker.send(&["BLPOP q 0"]).expect("the proxy reads");
+        let lost_reply = trap.wait();
+        let trap = tap.trap(|frame| frame.kind == BATCH);
+        drop(lost_reply);
+        stalled.push((worker, trap.wait()));
+    }
     assert_eq!(other.wire("INCR n"), ":1");
     assert_eq!(tap.lose_reply(&mut proxy.redis(), "INCR n").next_wire(), ":2");
-    // A long reply waits until the leader has closed the stalled attachment.
+    // A long reply waits until the leader has closed a stalled attachment.
     let value = &item[..100_000];
     run_all(&mut other, &format!("SET k {value}"));
     assert!(tap.lose_reply(&mut proxy.redis(), "GETDEL k").next_wire().ends_with(value));
-    drop(resent_pop);
-    assert!(worker.receive().is_ok_and(|reply| reply == Reply::text(&item)));
+    for (mut worker, resent_pop) in stalled {
+        drop(resent_pop);
+        let reply = worker.next_wire();
+        assert!(reply.ends_with(&item), "{reply:.200}");
+    }
 }
 
 #[test]
