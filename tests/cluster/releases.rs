@@ -5,6 +5,7 @@
 mod interface;
 
 use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::tool::run;
 use crate::harness::{Cluster, STEADY, wait_for};
@@ -15,8 +16,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_apexkv");
-const TOOLS: [&str; 10] =
-    ["backup", "certs", "check", "completions", "deploy", "doctor", "dump", "forget", "man", "restore"];
+const TOOLS: [&str; 11] =
+    ["backup", "certs", "check", "completions", "deploy", "doctor", "dump", "forget", "man", "proxy", "restore"];
 const ROUTES: [&str; 11] = [
     "/",
     "/livez",
@@ -63,8 +64,18 @@ fn the_released_routes_metrics_and_exit_codes_are_kept() {
             facts.extend(of_node(&cluster.nodes[number]).iter().map(|fact| format!("{role}: {fact}")));
         }
         facts.extend(exit_codes(&mut cluster.nodes[leader]));
+        facts.extend(of_proxy().iter().map(|fact| format!("proxy: {fact}")));
         facts
     });
+}
+
+fn of_proxy() -> Facts {
+    let cluster = Cluster::single(&[]);
+    let proxy = ProxyProcess::start(&cluster, &cluster.nodes[0].client_address, |command| command);
+    let mut facts: Facts = proxy.http_get("/metrics").expect("the proxy answers").lines().filter_map(metric).collect();
+    let routes = ["/livez", "/readyz", "/metrics"].into_iter().filter(|route| proxy.passes(route));
+    facts.extend(routes.map(|route| format!("GET {route} is 200")));
+    facts
 }
 
 /// Some metrics exist only with TLS or the etcd API. Plain connections stay allowed, without a login.

@@ -48,7 +48,7 @@ impl ProxyProcess {
         kill_process(Pid::from_child(&self.child), signal).expect("the proxy runs");
     }
 
-    fn http_get(&self, path: &str) -> std::io::Result<String> {
+    pub(crate) fn http_get(&self, path: &str) -> std::io::Result<String> {
         let mut stream = TcpStream::connect(&self.admin)?;
         stream.write_all(format!("GET {path} HTTP/1.1\r\n\r\n").as_bytes())?;
         let mut response = String::new();
