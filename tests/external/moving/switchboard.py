@@ -27,6 +27,8 @@ class Switchboard:
         self.is_holding = threading.Event()
         self.is_released = threading.Event()
         threading.Thread(target=self.accept, args=[socket.create_server((HOST, self.port))], daemon=True).start()
+        # Otherwise the sockets of all cases pile up.
+        scratch.port_claims.callback(self.switch, server)
 
     def switch(self, server: int) -> None:
         """Closes all connections, and leads new ones to `server`."""
