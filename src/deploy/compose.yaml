@@ -56,7 +56,7 @@ services:
     init: true
     restart: unless-stopped
     # `up --wait` fails if a running service has disabled its check. There is nothing to probe: a failed renewal ends the process.
-    healthcheck: {test: [CMD, /usr/local/bin/apexkv, --version], interval: 1m}
+    healthcheck: {test: [CMD, /usr/local/bin/apexkv, --version], interval: 5s}
     depends_on:
       certs: {condition: service_completed_successfully}
 
