@@ -18,6 +18,7 @@ use crate::runtime::grants::audit;
 use crate::runtime::memory;
 use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
+use crate::service::replies::flusher::BlockedClient;
 use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 use std::net::{IpAddr, TcpStream};
@@ -58,7 +59,7 @@ impl Port {
         }
         let Ok(socket) = ClientSocket::new(stream) else { return Ok(()) };
         let metrics = &self.host.node.outlet.metrics;
-        if !self.has_slot(socket.address()) {
+        if !self.has_slot(socket.address(), self.lacks_memory_for(socket.address())) {
             metrics.connections_turned_away.increment();
             // If the queue is full, the connection is closed without a reply.
             let _ = overflow.try_send((listener, socket));
@@ -90,22 +91,25 @@ impl Port {
         Ok(())
     }
 
+    fn lacks_memory_for(&self, address: IpAddr) -> bool {
+        if memory::is_exhausted() {
+            trim_heap();
+        }
+        // Clients on this machine may take more, so that an operator can still connect.
+        let is_spared = address.is_loopback() && !memory::is_overdrawn();
+        let bytes = self.connections.count() * memory::connection_bytes(self.host.node.tls.is_some());
+        memory::must_yield(bytes) && !is_spared
+    }
+
     /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until
     /// that one has closed.
-    fn has_slot(&self, address: IpAddr) -> bool {
+    fn has_slot(&self, address: IpAddr, lacks_memory: bool) -> bool {
         let limits = &self.host.node.shared.limits;
         let members = self.members.lock();
         let wakes = self.host.watches().map_or(0, |watches| watches.descriptors())
             + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
         let count = self.connections.count();
-        if memory::is_exhausted() {
-            trim_heap();
-        }
-        // Clients on this machine may take more, so that an operator can still connect.
-        let is_spared = address.is_loopback() && !memory::is_overdrawn();
-        let lacks_memory =
-            memory::must_yield(count * memory::connection_bytes(self.host.node.tls.is_some())) && !is_spared;
         let affordable = if lacks_memory { count } else { usize::MAX };
         let rules = SlotPolicy {
             slots: limits.connections_max.get().min(descriptors).min(affordable),
@@ -116,10 +120,12 @@ impl Port {
             return true;
         }
         let open = self.connections.all();
+        // The full sockets of paused subscribers could keep out, for ever, the workers that would free memory.
+        let pause = |open: &Arc<Connection>| if lacks_memory { idle_subscriber(open, limits.idle_time) } else { None };
         let taken = |open: &Arc<Connection>| OccupiedSlot {
             number: open.replies.id(),
             address: open.socket().address(),
-            idle: open.idle(limits.idle_time),
+            idle: pause(open).or_else(|| open.idle(limits.idle_time)),
         };
         match rules.decide(address, &open.iter().map(taken).collect::<Vec<_>>()) {
             SlotDecision::Admit => true,
@@ -130,6 +136,8 @@ impl Port {
                     // An unauthenticated client may be active and not read its replies, so do not wait for it.
                     if evicted.transport.caller.is_unauthenticated() {
                         evicted.replies.close();
+                    } else if pause(evicted).is_some() {
+                        evicted.replies.evict(format_args!("the subscriber had paused, and memory was short"));
                     } else {
                         evicted.stop_receiving();
                     }
@@ -140,3 +148,12 @@ impl Port {
         }
     }
 }
+
+/// Returns for how long a paused subscriber counts as idle. A client that also pops items is evicted last.
+fn idle_subscriber(connection: &Connection, idle_min: Duration) -> Option<Duration> {
+    let pause = connection.replies.subscriber_pause()?;
+    Some(if connection.replies.is_worker() { pause.min(idle_min) } else { pause })
+}
+
+#[cfg(test)]
+mod tests;

@@ -314,8 +314,9 @@ class Crowd:
         """The clients open a stream, and read none of the large values that follow."""
         self.with_room(lambda: self.nodes.etcd("kv/put", key=NEWS, value=b"first"))
         node = self.nodes.with_role(role)
-        # A full node of 256 MiB admits under 300 connections, and the writer needs one.
-        count = self.options.clients if self.state == "empty" else self.options.clients // 2
+        # A full node of 256 MiB admits under 300 connections, and the writer needs one. Once their sockets have filled, 200
+        # clients leave none, so the node must close one of them.
+        count = self.options.clients if self.state == "empty" else self.options.clients * 2 // 3
 
         def open_streams() -> int:
             if protocol != "resp":

@@ -477,6 +477,11 @@ impl ReplyQueue {
         self.with_state(|state| if state.slots.is_closed() { None } else { state.blocked.map(|since| since.elapsed()) })
     }
 
+    /// Like [`ReplyQueue::stalled_for`], but only for a subscriber, whom no timeout closes.
+    pub(crate) fn subscriber_pause(self: &Arc<Self>) -> Option<Duration> {
+        self.stalled_for().filter(|_| self.is_plain_subscriber())
+    }
+
     /// Resumes sending after the sink has become writable.
     pub(crate) fn resume(self: &Arc<Self>) {
         self.with_state(|state| self.send(state));
