@@ -2,7 +2,7 @@
 
 use crate::harness::Cluster;
 use crate::harness::node::Node;
-use crate::harness::tool::ToolResult;
+use crate::harness::tool::{ToolResult, injected_bug};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -23,6 +23,7 @@ pub(crate) fn client_of(cluster: &Cluster, endpoints: &str, arguments: &[&str]) 
     let mut command = Command::new(program);
     command
         .env_clear()
+        .envs(injected_bug())
         .current_dir(cluster.scratch())
         .args(["--timeout", "20s", "--endpoints", endpoints])
         .args(arguments);

@@ -1,6 +1,7 @@
 //! One server process: its command line, data directory and standard error, and the operations that tests perform on
 //! it.
 
+use super::tool::injected_bug;
 use crate::harness::redis::Redis;
 use crate::harness::wait_for;
 use apexkv_client::tls::Tls;
@@ -108,11 +109,10 @@ impl Node {
                 .expect("the scratch directory is writable"),
         };
         let mut command = self.command();
-        let injected_bug = std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number));
         // Skip the wait in which a bootstrapping node listens for an existing cluster. Most tests have none.
         command
             .env_clear()
-            .envs(injected_bug)
+            .envs(injected_bug())
             .env("APEXKV_TEST_LISTEN_MS", "0")
             .envs(self.environment.iter().map(|(name, value)| (name, value)));
         if let Some(user) = self.user {

@@ -1,5 +1,6 @@
 //! The process of an `apexkv proxy`.
 
+use super::tool::injected_bug;
 use crate::harness::Cluster;
 use crate::harness::redis::Redis;
 use apexkv_kit::wait_until;
@@ -27,7 +28,7 @@ impl ProxyProcess {
         let [address, admin] = [0, 1000].map(|offset| format!("127.0.0.1:{}", cluster.spare_port(0) + offset));
         let log = cluster.scratch().join("proxy.stderr");
         let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
-        command.env_clear().envs(std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number)));
+        command.env_clear().envs(injected_bug());
         command.args(["proxy", "--endpoints", endpoint, "--listen", &address, "--listen-admin", &admin]);
         command.stderr(File::create(&log).expect("the scratch directory is writable"));
         let proxy = ProxyProcess {

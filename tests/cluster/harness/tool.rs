@@ -1,5 +1,6 @@
 //! Runs the subcommands of the server binary.
 
+use std::ffi::OsString;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -15,6 +16,11 @@ impl ToolResult {
     pub(crate) fn output(&self) -> String {
         format!("{}{}", self.out, self.err)
     }
+}
+
+/// The variable with which the bug bank selects a bug, for programs that get an empty environment.
+pub(crate) fn injected_bug() -> Option<(&'static str, OsString)> {
+    std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number))
 }
 
 /// Runs `apexkv` with these arguments, followed by this path.

@@ -21,7 +21,7 @@ const DIALOGUES: [&[(&str, usize)]; 6] = [
     ],
     &[
         ("MULTI; INCR a", 2),
-        ("SELECT 2; INCR a", 2),
+        ("SELECT 2; INCRBY a 10", 2),
         ("EXEC; INCR a", 2),
         ("MULTI; NOSUCH; INCR a", 3),
         ("EXEC; MULTI; INCR a; EXEC; MULTI; GET a; EXEC; INCR a", 8),
