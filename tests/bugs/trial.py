@@ -39,6 +39,8 @@ FAILED = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. FAILED$", re.MULTIL
 PASSED = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. ok$", re.MULTILINE)
 # How the simulator and the random tests of Raft name the one of their many seeds that fails.
 FAILING_SEED = re.compile(r"(?:replay: |failed with )APEXKV_SEED=(\d+)")
+# Other tests print each seed before they try it, so the last one has failed.
+TRIED_SEED = re.compile(r"^APEXKV_SEED=(\d+)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -131,7 +133,8 @@ class Bank:
             failed = next(iter(FAILED.findall(results)), None)
             said = errors.read_text(errors="replace")
         has_crashed = failed is None and status not in (None, 0)
-        failing_seed = next(iter(FAILING_SEED.findall(said)), None)
+        seeds = FAILING_SEED.findall(said) or TRIED_SEED.findall(results)[-1:]
+        failing_seed = next(iter(seeds), None)
         return Run(PASSED.findall(results), failed, has_crashed, panic_message(said, failed), failing_seed)
 
     def passes_without_bug(self, suite: str, test: str, seed: str | None) -> bool:
