@@ -183,13 +183,14 @@ fn a_move_keeps_the_keys_of_others_and_catches_up_with_a_resting_key() {
     let cluster = Cluster::single(&[]);
     let running = RunningMove::start(&cluster, &format!("--from {url}"));
     replies(&cluster, &["SET order paid"]);
-    run_all(&mut redis, "DEL deleted");
+    // Once the deletion has arrived, the earlier change waits for the end of its key's rest.
+    run_all(&mut redis, "SETRANGE large 0 c; DEL deleted");
     // These writes keep the source from being quiet.
     wait_until("the deletion", || {
-        run_all(&mut redis, "SETRANGE large 0 b");
+        run_all(&mut redis, "INCR noise");
         replies(&cluster, &["EXISTS deleted"]) == "[0]"
     });
-    run_all(&mut redis, "SETRANGE large 0 c; SELECT 1; SET order other");
+    run_all(&mut redis, "SELECT 1; SET order other");
     running.create_file();
     running.expect_end(0, "Kept 1 key");
     assert_eq!(replies(&cluster, &["GET order", "GETRANGE large 0 0"]), "[paid c]");
@@ -200,7 +201,9 @@ fn the_printed_commands_bring_back_what_a_move_has_replaced() {
     let (_original, original_url, mut redis) = other_server(ALL_TYPES);
     // TTLs stand still in a file, so `verify` would depend on the speed of the test.
     run_all(&mut redis, "PERSIST session; HPERSIST hash FIELDS 1 a");
-    run_all(&mut redis, &format!("RPUSH long{}; HSET \u{1} \u{2} \u{3}", " item".repeat(2_500)));
+    // A key of over 1 MiB is saved in several parts.
+    let item = format!(" {}", "x".repeat(500));
+    run_all(&mut redis, &format!("RPUSH long{}; HSET \u{1} \u{2} \u{3}", item.repeat(2_500)));
     assert!(matches!(redis.call(&["FUNCTION", "LOAD", LIBRARY]), Ok(Reply::Text(_))));
     let (other, other_url, _) = other_server("SET text other");
     let (cluster, url, _) = other_server("PING");
