@@ -103,11 +103,12 @@ fn of_node(node: &Node) -> Facts {
     });
     let mut facts: Facts = ROUTES.iter().map(|route| format!("GET {route} is {}", node.http_get(route).0)).collect();
     for route in ["/status", "/cluster"] {
-        keys(
-            &format!("{route} has "),
-            &serde_json::from_str(&node.http_get(route).1).expect("the answer is JSON"),
-            &mut facts,
-        );
+        // `backup` is null until the node knows that its state is current.
+        let answer = wait_for("the age of the backups", TIMEOUT, || {
+            let answer: Value = serde_json::from_str(&node.http_get(route).1).expect("the answer is JSON");
+            (answer.get("backup") != Some(&Value::Null)).then_some(answer)
+        });
+        keys(&format!("{route} has "), &answer, &mut facts);
     }
     facts.extend(node.http_get("/metrics").1.lines().filter_map(metric));
     let mut redis = Redis::connect(&node.client_address).expect("the node listens");
