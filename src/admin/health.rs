@@ -9,8 +9,9 @@ use crate::admin::tolerance::{SURVEY_TIMEOUT, Survey, ToleranceVerdict};
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::RoleName;
 use crate::replica::position::Position;
+use crate::service::budgets::space::PublishedSpace;
 use crate::service::cluster::drain::DrainPhase;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::{Duration, Instant};
 
 /// The Raft thread's loop runs at least ten times per second. After a pause this long, `/livez` reports it as stuck.
@@ -170,16 +171,23 @@ pub(crate) fn own_health(status: &StatusView) -> NodeStats {
     let position = status.position.latest();
     let turn = status.metrics.raft_turn.elapsed();
     let is_ready = CHECKS.iter().all(|(_, check)| check(status).is_none());
-    health_at(&position, turn, is_ready)
+    let space = status.member.get().map(|member| &member.shared.space);
+    health_at(&position, space, turn, is_ready)
 }
 
 /// `turn` is the time since the Raft thread's loop last ran.
-pub(crate) fn health_at(position: &Position, turn: Option<Duration>, is_ready: bool) -> NodeStats {
+pub(crate) fn health_at(
+    position: &Position,
+    space: Option<&PublishedSpace>,
+    turn: Option<Duration>,
+    is_ready: bool,
+) -> NodeStats {
+    let lacks_segment_room = space.is_some_and(|space| space.lacks_segment_room.load(Relaxed));
     NodeStats {
         leads: position.role == Some(RoleName::Leader),
         live: position.able && position.role != Some(RoleName::Learner) && turn.is_some_and(|turn| turn < STUCK_AFTER),
         ready: is_ready,
-        short_of_room: position.no_room.is_some(),
+        short_of_room: position.no_room.is_some() || lacks_segment_room,
         applied: position.applied,
         term: position.term,
         ..NodeStats::default()

@@ -279,6 +279,7 @@ impl<C: Clone> ReplicaDriver<C> {
         let figures = &self.published.shared.space;
         self.replica.metrics.index_limit_bytes.set(space.index_limit);
         figures.headroom_bytes.store(space.own.headroom, Relaxed);
+        figures.lacks_segment_room.store(self.replica.lacks_segment_room(), Relaxed);
         figures.data_bytes_peak.fetch_max(self.replica.data_bytes(), Relaxed);
         figures.is_cache_crowded_out.store(self.replica.is_cache_crowded_out(), Relaxed);
         figures.is_cache_at_capacity.store(self.replica.is_cache_at_capacity(), Relaxed);

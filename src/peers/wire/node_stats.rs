@@ -100,7 +100,7 @@ pub struct NodeStats {
     pub live: bool,
     /// All checks of `/readyz` pass.
     pub ready: bool,
-    /// Writes are refused for lack of disk space.
+    /// The disk has no room for a further log segment, so writes are refused now or when the current segment ends.
     pub short_of_room: bool,
     /// Corrupt data was found.
     pub damaged: bool,

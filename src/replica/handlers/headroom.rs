@@ -46,6 +46,12 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    /// Whether the disk has no room for a further segment. The preparer finds that out only when the log begins its
+    /// prepared segment, which the very next write may cause.
+    pub(crate) fn lacks_segment_room(&self) -> bool {
+        self.surroundings.own_disk.free < self.log.room_for_segment()
+    }
+
     /// Returns the state of the disks and the index at this moment. A turn asks many times, and inlining leaves only
     /// the fields that each caller reads.
     #[inline(always)]

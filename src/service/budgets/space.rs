@@ -15,6 +15,8 @@ const FORBIDS_NEW_PIECES: u8 = 4;
 pub(crate) struct PublishedSpace {
     /// The size of the headroom on this node's disk.
     pub(crate) headroom_bytes: AtomicU64,
+    /// This node's disk has no room for a further log segment.
+    pub(crate) lacks_segment_room: AtomicBool,
     /// The bits of the [`SpaceRules`].
     rules: AtomicU8,
     pub(crate) senders: Senders,

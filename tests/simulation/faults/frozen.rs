@@ -200,3 +200,32 @@ fn no_margin_overlooks_a_fault_that_leaves_all_followers_up_to_date() {
         kill_spare_voters(&mut world, Some(leader));
     }
 }
+
+/// The follower still has a prepared segment, so nothing has failed yet. A missing reserve has the first claim to space.
+#[test]
+fn no_margin_counts_a_voter_without_room_for_a_further_segment() {
+    for lends_reserve in [false, true] {
+        let mut world = three_nodes(|plan| {
+            plan.clients = 0;
+            plan.freezes_faults = true;
+            plan.reserve_bytes = 2 * plan.segment_bytes;
+            plan.coordination.release = Release::New;
+        });
+        assert!(write_within(&mut world, WRITE_TIMEOUT));
+        let leader = world.leader().expect("a write has committed");
+        let follower = (leader + 1) % 3;
+        leave_only_headroom(&mut world, follower);
+        let mut needed = world.plan.segment_bytes;
+        if lends_reserve {
+            let reserve = &world.members[follower].running().preparer.reserve;
+            assert!(reserve.lend().expect("the disk works").is_some());
+            needed += world.plan.reserve_bytes;
+        }
+        for (free, spare) in [(needed - 1, 0), (needed, 1)] {
+            world.members[follower].disk.set_free_bytes(Some(free));
+            world.run_until(world.now + SETTLING_TIME);
+            assert_eq!(world.members[follower].running().position.latest().no_room, None);
+            assert_eq!(world.margin_at(leader).map(|margin| margin.spare), Some(spare), "{free} bytes are free");
+        }
+    }
+}

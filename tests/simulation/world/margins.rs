@@ -49,7 +49,7 @@ impl World {
         let process = self.members[node].running();
         let peers = SimulatedPeers { process, now: self.now };
         let position = process.position.latest();
-        let stats = health_at(&position, Some(Duration::ZERO), position.leader.is_some());
+        let stats = health_at(&position, Some(&process.shared.space), Some(Duration::ZERO), position.leader.is_some());
         let extras = StatsExtras { links: Some(linked_members(&peers, &position)), ..StatsExtras::default() };
         let of_leader = position.leader.and_then(|leader| peers.latest_stats(leader));
         let vitals = &mut self.members[node].running_mut().vitals;
