@@ -82,6 +82,7 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) store: &'a Store,
     pub(in crate::admin) cluster: u128,
     pub(in crate::admin) headroom_bytes: u64,
+    pub(in crate::admin) lacks_segment_room: bool,
     pub(in crate::admin) evicts: bool,
     pub(in crate::admin) is_cache_crowded_out: bool,
     pub(in crate::admin) is_cache_at_capacity: bool,
@@ -157,9 +158,16 @@ fn disk_space(node: &Observed<'_>) -> Diagnosis {
         );
         return Some((Critical, text));
     }
+    let remedy = "Delete keys or enlarge the disk before writes are refused.";
+    if node.member.is_some_and(|member| member.lacks_segment_room) {
+        let free = HumanBytes(free);
+        return Some((
+            Warning,
+            format!("Its disk is almost full: {free} are too few for another log segment. {remedy}"),
+        ));
+    }
     let used = if free < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { node.position.disk_bytes };
     high_percent(used, used.saturating_add(free))?;
-    let remedy = "Delete keys or enlarge the disk before writes are refused.";
     Some((Warning, format!("Its disk is almost full: {} of {} are free. {remedy}", HumanBytes(free), HumanBytes(size))))
 }
 

@@ -101,6 +101,7 @@ pub struct NodeStats {
     /// All checks of `/readyz` pass.
     pub ready: bool,
     /// The disk has no room for a further log segment, so writes are refused now or when the current segment ends.
+    /// Releases up to 0.4.0 set this only after a segment has failed.
     pub short_of_room: bool,
     /// Corrupt data was found.
     pub damaged: bool,
