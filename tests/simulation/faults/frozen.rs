@@ -1,5 +1,5 @@
 //! Faults stay in place. Once the stats have settled, as many voters die as any node's margin allows, and a plain write
-//! must still commit.
+//! must still commit. A cluster that already reports full disks and refuses that write promises nothing.
 
 use crate::simulation::faults::full::FOREVER;
 use crate::simulation::plan::{Death, Fault, MILLISECOND, Plan, Release, SECOND, ScarcityPlan, Time};
@@ -15,6 +15,8 @@ const RECOVERY_TIME: Time = 2 * SECOND;
 const SETTLING_TIME: Time = 4 * SECOND;
 /// This covers a few of the longest election timeouts, and the campaign ban of a stalled leader.
 const WRITE_TIMEOUT: Time = 40 * SECOND;
+/// Even on a full disk, a leader keeps the log for a dead member for this long, because the member may be restarting.
+const RESTART_TIME: Time = 60 * SECOND;
 
 impl Plan {
     /// Returns the plan of a seed whose faults never end. A fence or a full index would refuse writes at any margin.
@@ -38,8 +40,21 @@ impl Plan {
 
 pub(crate) fn spend_margin(world: &mut World) {
     settle(world);
+    if reports_full_disks(world) && !write_within(world, SETTLING_TIME) {
+        world.counts.margins_of_full_clusters += 1;
+        return;
+    }
     let first = world.leader().filter(|_| world.random.per_mille(500));
     kill_spare_voters(world, first);
+}
+
+/// Whether too many voters are in their headroom, which is the critical problem `disk`.
+fn reports_full_disks(world: &World) -> bool {
+    world.leader().is_some_and(|leader| world.has_only_headroom(leader, world.members[leader].running().replica()))
+}
+
+fn has_full_leader(world: &World) -> bool {
+    world.leader().is_some_and(|leader| world.members[leader].running().position.latest().no_room.is_some())
 }
 
 /// Begins with the node `first`, if that is a voter.
@@ -65,7 +80,11 @@ fn kill_spare_voters(world: &mut World, first: Option<usize>) {
     }
     // The write must also succeed once the stats of the victims are stale.
     world.run_until(world.now + SETTLING_TIME);
-    let has_written = write_within(world, WRITE_TIMEOUT);
+    let mut has_written = write_within(world, WRITE_TIMEOUT);
+    if !has_written && has_full_leader(world) {
+        world.counts.margins_spent_late += 1;
+        has_written = write_within(world, RESTART_TIME);
+    }
     assert!(has_written, "{witness} reports {margin:?}, but no write commits without {victims:?}: {}", describe(world));
     world.counts.margins_spent += 1;
     world.counts.margins_spent_despite_faults += u64::from(!margin.uncounted.is_empty());
@@ -217,8 +236,7 @@ fn no_margin_counts_a_voter_without_room_for_a_further_segment() {
         leave_only_headroom(&mut world, follower);
         let mut needed = world.plan.segment_bytes;
         if lends_reserve {
-            let reserve = &world.members[follower].running().preparer.reserve;
-            assert!(reserve.lend().expect("the disk works").is_some());
+            world.members[follower].running().merger.as_ref().expect("no merge runs").use_up_reserve();
             needed += world.plan.reserve_bytes;
         }
         for (free, spare) in [(needed - 1, 0), (needed, 1)] {

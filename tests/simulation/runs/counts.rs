@@ -158,6 +158,8 @@ counts! {
     batches_on_full_disks: "batches on full disks",
     batches_without_pieces: "batches without new pieces",
     backlogs_drained: "full backlogs deleted",
+    margins_of_full_clusters: "frozen faults in a full cluster",
+    margins_spent_late: "late writes of a full leader",
     margins_withheld: "frozen faults that left no margin",
     margins_spent: "margins spent",
     margins_spent_despite_faults: "margins spent beside an impaired voter",

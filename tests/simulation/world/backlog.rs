@@ -148,7 +148,7 @@ impl World {
     }
 
     /// Whether a node's measurements leave a producer nothing but the headroom, by the rule in the manual.
-    pub(super) fn has_only_headroom(&self, node: usize, replica: &Replica<u64>) -> bool {
+    pub(crate) fn has_only_headroom(&self, node: usize, replica: &Replica<u64>) -> bool {
         let Some(plan) = self.plan.scarcity else { return false };
         let process = self.members[node].running();
         let measured = process.shared.surroundings.latest();
