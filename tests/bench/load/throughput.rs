@@ -53,7 +53,8 @@ pub(crate) fn measure(options: &Options) -> Result<Value> {
     while time < options.time {
         if let Some(request) = preparation {
             let load = Load { protocol: Protocol::Redis, request, connections: 4, depth: 256 };
-            Clients::connect(&options.leader, load)?.run(KEYS, Duration::from_secs(60))?;
+            // Replicas that are still behind with these writes would hold up the first measured `WAITAOF`.
+            run(&mut Clients::connect(&options.leader, load)?, KEYS, Duration::from_secs(60))?;
         }
         let cpu_before = CpuTimes::of(&options.pids)?;
         let started = Instant::now();
