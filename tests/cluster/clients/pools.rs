@@ -2,12 +2,13 @@
 
 use super::users::start_protected;
 use crate::harness::node::TIMEOUT;
-use crate::harness::redis::{Reply, assert_closed};
+use crate::harness::redis::{Reply, assert_closed, is_closed};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS};
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_kit::redis::open_socket;
 use apexkv_kit::wait_until;
 use std::io::{Read, Write};
+use std::time::Instant;
 
 #[test]
 fn a_revocation_closes_exactly_the_connections_that_no_longer_work() {
@@ -18,6 +19,7 @@ fn a_revocation_closes_exactly_the_connections_that_no_longer_work() {
     let mut revoked = Vec::new();
     let mut working = Vec::new();
     for node in &cluster.nodes {
+        node.wait_status("knows the user", |status| status.number("applied_index") >= version);
         let connect = |secret: &str, command: &str| {
             let mut redis = node.redis();
             assert_eq!(redis.run(&format!("AUTH shop {secret}")), Reply::ok());
@@ -27,7 +29,8 @@ fn a_revocation_closes_exactly_the_connections_that_no_longer_work() {
         let mut blocked = connect("old", "PING");
         blocked.send(&["BLPOP kept/queue 0"]).expect("the connection is open");
         let mut idle = connect("new", "GET lost/key");
-        wait_until("the client waits", || idle.wire("CLIENT LIST").contains("flags=b"));
+        // CLIENT LIST shows the flag `b` already during the first attempt, which a revocation would refuse.
+        wait_until("the client waits", || idle.wire("INFO clients").contains("blocked_clients:1"));
         revoked.extend([
             blocked,
             connect("old", "PING"),
@@ -42,6 +45,42 @@ fn a_revocation_closes_exactly_the_connections_that_no_longer_work() {
     revoked.into_iter().for_each(assert_closed);
     for mut redis in working {
         assert!(!redis.run("PING").is_error(""));
+    }
+}
+
+#[test]
+fn a_connection_whose_command_races_with_a_revocation_is_closed_too() {
+    let cluster = start_protected(Cluster::new(3).with_flags(&LONG_REDIS_TIMEOUTS));
+    let mut root = cluster.client(TIMEOUT);
+    let mut user = User { grants: Grant::named("read-write", b"").into_iter().collect(), ..User::default() };
+    let mut version = 0;
+    let mut set_secret = |round: u32| {
+        user.secrets = vec![Hash::of(round.to_string().as_bytes())];
+        version = root.put_user("shop", version, &user).expect("root may");
+    };
+    set_secret(0);
+    for round in 0..5 {
+        std::thread::scope(|scope| {
+            for node in &cluster.nodes {
+                for command in ["GET key", "INCR count", "BLPOP queue 0.001"] {
+                    let mut redis = node.redis();
+                    assert_eq!(redis.run(&format!("AUTH shop {round}")), Reply::ok());
+                    scope.spawn(move || {
+                        let args: Vec<&str> = command.split(' ').collect();
+                        let began = Instant::now();
+                        while began.elapsed() < TIMEOUT {
+                            match redis.call(&args) {
+                                Ok(reply) if reply.is_error("NOPERM") => return assert_closed(redis),
+                                Ok(_) => {}
+                                Err(error) => return assert!(is_closed(&error), "{command}: {error}"),
+                            }
+                        }
+                        panic!("{command} is still served");
+                    });
+                }
+            }
+            set_secret(round + 1);
+        });
     }
 }
 
