@@ -107,7 +107,7 @@ impl<'a> Emitter<'a> {
         }
         self.finish();
         self.pipeline.replies.wait(Wait::Front(slot))?;
-        self.pipeline.replies.with(|slots| slots.fill_part(slot, std::mem::take(&mut self.current)));
+        self.pipeline.replies.with_progress(|slots| slots.fill_part(slot, std::mem::take(&mut self.current)));
         step::pause();
         self.pipeline.wait_for_client()
     }

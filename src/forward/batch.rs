@@ -570,7 +570,7 @@ impl Recipient for BatchReplies {
             }
         }
         state.is_complete = state.next == self.requests.len();
-        let has_space = self.queue.with(|slots| {
+        let has_space = self.queue.with_progress(|slots| {
             if let (Some(all), Some(new)) = (&mut slots.own_entries, &mut state.own_entries) {
                 all.append(new);
             }

@@ -278,7 +278,7 @@ impl ReplyQueue {
         streamer: &Streamer,
     ) {
         let now = Instant::now();
-        let cost = self.with(|slots| {
+        let cost = self.with_progress(|slots| {
             let mut cost = 0;
             for (id, reply, entry) in replies {
                 cost += slots.executed(id, &reply, entry, now, self.recorder(), streamer);
@@ -303,11 +303,7 @@ impl ReplyQueue {
                     state.slots.push([slot]);
                     next += 1;
                 }
-                state.slots.sends_first = state.slots.sends_first && self.may_send_first(&state);
-                if state.slots.sends_first && state.blocked.is_some() {
-                    // The stall timeout starts only when the client has finished sending.
-                    state.blocked = Some(Instant::now());
-                }
+                self.note_pipeline_progress(&mut state);
                 self.after_change(&mut state);
                 Some(inspect(&state.slots))
             }
@@ -321,6 +317,23 @@ impl ReplyQueue {
         self.next_slot.store(next, Relaxed);
         self.drain_backlog();
         seen
+    }
+
+    /// Like [`Self::with`], for a change that adds the next part of a batch's replies.
+    pub(crate) fn with_progress<T>(self: &Arc<Self>, add_replies: impl FnOnce(&mut ReplySlots) -> T) -> T {
+        self.with_state(|state| {
+            self.note_pipeline_progress(state);
+            add_replies(&mut state.slots)
+        })
+    }
+
+    /// Restarts the stall timeout of a client that sends its whole pipeline before it reads. Such a client cannot
+    /// finish sending while the node answers its earlier requests.
+    fn note_pipeline_progress(&self, state: &mut QueueState) {
+        state.slots.sends_first = state.slots.sends_first && self.may_send_first(state);
+        if state.slots.sends_first && state.blocked.is_some() {
+            state.blocked = Some(Instant::now());
+        }
     }
 
     /// Adds a reply without stored values. Only for the client's thread.

@@ -57,6 +57,9 @@ fn a_connection_whose_command_races_with_a_revocation_is_closed_too() {
     let mut set_secret = |round: u32| {
         user.secrets = vec![Hash::of(round.to_string().as_bytes())];
         version = root.put_user("shop", version, &user).expect("root may");
+        for node in &cluster.nodes {
+            node.wait_status("knows the secret", |status| status.number("applied_index") >= version);
+        }
     };
     set_secret(0);
     for round in 0..5 {
@@ -71,7 +74,7 @@ fn a_connection_whose_command_races_with_a_revocation_is_closed_too() {
                         while began.elapsed() < TIMEOUT {
                             match redis.call(&args) {
                                 Ok(reply) if reply.is_error("NOPERM") => return assert_closed(redis),
-                                Ok(_) => {}
+                                Ok(reply) => assert!(!reply.is_error(""), "{command}: {reply:?}"),
                                 Err(error) => return assert!(is_closed(&error), "{command}: {error}"),
                             }
                         }

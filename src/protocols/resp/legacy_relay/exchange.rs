@@ -211,7 +211,7 @@ impl<'a> Exchange<'a> {
     }
 
     fn flush(&mut self) -> Result<(), Closed> {
-        self.pipeline.replies.with(|slots| slots.fill_part(self.slot, std::mem::take(&mut self.out)));
+        self.pipeline.replies.with_progress(|slots| slots.fill_part(self.slot, std::mem::take(&mut self.out)));
         self.pipeline.wait_for_client()
     }
 

@@ -80,6 +80,35 @@ fn every_byte_that_the_client_reads_ends_its_stall() {
 }
 
 #[test]
+fn a_client_that_sends_first_does_not_stall_while_the_node_adds_replies() {
+    const LONG: Duration = Duration::from_secs(1);
+    for case in 0..8 {
+        let [sends_first, adds_reply, has_memory] = [1, 2, 4].map(|bit| case & bit != 0);
+        let (queue, sink) = queue(1);
+        sink.accept_only(0);
+        queue.push_reply(FORMAT, &Reply::Nil);
+        let slot = queue.reserve_slot();
+        let mut other_clients = queue.outlet.memory.output.reservation();
+        while !has_memory && !queue.outlet.memory.output.is_above(4) {
+            assert!(other_clients.try_grow(1 << 20));
+        }
+        queue.with_state(|state| {
+            state.slots.sends_first = sends_first;
+            state.blocked = state.blocked.and_then(|since| since.checked_sub(LONG));
+        });
+        let before = Instant::now();
+        if adds_reply {
+            let mut replies = Encoded::default();
+            replies.push(FORMAT, &Reply::Nil);
+            queue.with_progress(|slots| slots.fill_part(slot, replies));
+        }
+        assert!(queue.push_messages([queue.new_message(b"message;".to_vec())]));
+        let has_restarted = queue.with_state(|state| state.blocked) >= Some(before);
+        assert_eq!(has_restarted, sends_first && adds_reply && has_memory, "case {case:03b}");
+    }
+}
+
+#[test]
 fn the_flusher_finds_no_bytes_of_a_watcher_in_the_output_share() {
     let (queue, sink) = queue(1);
     sink.accept_only(0);
