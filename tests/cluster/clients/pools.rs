@@ -61,6 +61,7 @@ fn a_connection_whose_command_races_with_a_revocation_is_closed_too() {
             node.wait_status("knows the secret", |status| status.number("applied_index") >= version);
         }
     };
+    let is_refusal = |reply: &Reply| reply.is_error("NOPERM") || reply.is_error("OVERLOAD the permissions");
     set_secret(0);
     for round in 0..5 {
         std::thread::scope(|scope| {
@@ -73,7 +74,7 @@ fn a_connection_whose_command_races_with_a_revocation_is_closed_too() {
                         let began = Instant::now();
                         while began.elapsed() < TIMEOUT {
                             match redis.call(&args) {
-                                Ok(reply) if reply.is_error("NOPERM") => return assert_closed(redis),
+                                Ok(reply) if is_refusal(&reply) => return assert_closed(redis),
                                 Ok(reply) => assert!(!reply.is_error(""), "{command}: {reply:?}"),
                                 Err(error) => return assert!(is_closed(&error), "{command}: {error}"),
                             }
