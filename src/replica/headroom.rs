@@ -17,11 +17,16 @@
 //! since. Each command counts as at most 8 KiB. After a failover, a connection counts as a worker only once it has
 //! popped a job again. A producer that also pops or deletes, or reconnects for each key, can use up the workers' share.
 
+use crate::storage::files::sizing::Sizing;
 use crate::storage::files::space_use::SpaceUse;
+use indicatif::HumanBytes;
 
 /// By default, a disk's headroom is this many segments, but at most `1 / DISK_DIVISOR` of the disk.
 const SEGMENTS: u64 = 4;
 const DISK_DIVISOR: u64 = 16;
+/// The hints of the active and the prepared segment take no space yet. With short values, they will take nearly as much
+/// as these segments. A headroom that they use up leaves no room for the hints of deletes, so merges can free nothing.
+const UNHINTED_SEGMENTS: u64 = 2;
 /// The headroom of the index is `1 / INDEX_DIVISOR` of its limit.
 const INDEX_DIVISOR: u64 = 20;
 
@@ -56,6 +61,22 @@ impl DiskSpace {
     /// The merges of a large store need `merge_bytes` more, or they would take the space of the workers.
     pub(super) fn default_headroom(self, segment_bytes: u64, merge_bytes: u64) -> u64 {
         (SEGMENTS * segment_bytes + merge_bytes).min(self.size / DISK_DIVISOR)
+    }
+
+    /// Returns a warning if this disk has a headroom that may be too small to drain a backlog.
+    pub(crate) fn headroom_warning(self, configured: Option<u64>, usual_bytes: u64, sizing: Sizing) -> Option<String> {
+        let headroom = configured.unwrap_or(self.default_headroom(usual_bytes, 0));
+        let segment_bytes = sizing.segment_bytes(usual_bytes);
+        if headroom == 0 || headroom > UNHINTED_SEGMENTS * segment_bytes {
+            return None;
+        }
+        Some(format!(
+            "the headroom of {} is too small for segments of {}: once the disk is full of short values, even deletes \
+             may be refused until the disk is enlarged; set --headroom-bytes {}MiB or more",
+            HumanBytes(headroom),
+            HumanBytes(segment_bytes),
+            (SEGMENTS * usual_bytes).div_ceil(1 << 20)
+        ))
     }
 }
 

@@ -68,7 +68,7 @@ impl Sizing {
     }
 
     /// Bounds the length of a new log segment. Data files, the reserve, spare segments and the headroom have no such bound.
-    pub(in crate::storage) fn segment_bytes(self, usual_bytes: u64) -> u64 {
+    pub(crate) fn segment_bytes(self, usual_bytes: u64) -> u64 {
         if self.has_fixed_segments {
             return usual_bytes;
         }

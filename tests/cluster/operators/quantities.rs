@@ -199,6 +199,18 @@ fn a_node_serves_with_the_largest_value_of_each_setting_that_has_no_maximum() {
 }
 
 #[test]
+fn a_node_warns_of_a_headroom_that_hints_can_use_up() {
+    let mut cluster = Cluster::new(1).with_flags(&QUICK_START).with_flags(&["--segment-bytes", "1MiB"]);
+    for (headroom, warnings) in [("0", 0), ("1MiB", 1), ("2MiB", 1), ("4MiB", 0)] {
+        cluster = cluster.with_flags(&["--headroom-bytes", headroom]);
+        cluster.start_all();
+        cluster.nodes[0].wait_logged("recovered the log");
+        assert_eq!(cluster.nodes[0].count_logged("set --headroom-bytes 4MiB"), warnings, "{headroom}");
+        cluster.stop_all();
+    }
+}
+
+#[test]
 fn the_shell_survives_generated_values() {
     let cluster = Cluster::single(&QUICK_START);
     let duration = Quantity::Duration;
