@@ -220,6 +220,19 @@ impl World {
         }
     }
 
+    /// Looks again for the witnesses of each rolled-back node whose witnesses have all died. Otherwise the simulator
+    /// would keep that node from every peer, and no peer could reject it.
+    pub(crate) fn replace_dead_witnesses(&mut self) {
+        for node in 0..self.members.len() {
+            let member = &self.members[node];
+            let Some(RolledBack { witnesses, .. }) = &member.rolled_back else { continue };
+            let has_witness = witnesses.iter().any(|&(witness, incarnation)| self.alive(witness, incarnation));
+            if member.process.is_some() && !has_witness {
+                self.look_for_witnesses(node);
+            }
+        }
+    }
+
     /// Whether two nodes must not connect, because one of them was rolled back and the other has no evidence of it.
     pub(crate) fn lacks_evidence(&self, one: usize, other: usize) -> bool {
         let lacks = |suspect: usize, peer: usize| {
@@ -297,6 +310,18 @@ mod tests {
         ];
         let report = hit(&faults);
         assert_eq!((report.counts.rolled_back, report.counts.stale_rejected), (1, 1), "{report:?}");
+    }
+
+    /// Healing starts node 0, and then kills its only witness, which has not stored the evidence yet.
+    #[test]
+    fn an_old_copy_stays_down_if_healing_kills_its_only_witness() {
+        let faults = vec![
+            (513_693, Fault::Copy { node: 0 }),
+            (756_952, Fault::Shutdown { node: 1, down: 65_408 }),
+            (958_188, Fault::Restore { node: 0, down: 1_169_160 }),
+        ];
+        let report = run_or_panic(&Plan { faults, ..Plan::with_scarce_space(701_495) });
+        assert_eq!((report.counts.rolled_back, report.counts.without_witness), (2, 1), "{report:?}");
     }
 
     #[test]

@@ -209,6 +209,7 @@ impl World {
             self.start(node);
             self.wake_soon(node);
         }
+        self.replace_dead_witnesses();
     }
 
     /// Makes the network faster than the election timeouts. Clients keep their rate, which may be more than small
