@@ -143,6 +143,10 @@ fn return_without_room(world: &mut World, node: usize) {
     }
     world.backlog.mode = BacklogMode::Producing;
     wait_for(world, "does not grow", |world| world.processes(0).any(|process| process.store.live_bytes() > own_bytes));
+    // A snapshot ends at the last hint, and a long history withholds hints.
+    wait_for(world, "does not grow its snapshot", |world| {
+        world.processes(0).all(|process| process.replica().position().live_bytes + world.plan.reserve_bytes > own_bytes)
+    });
     world.backlog.mode = BacklogMode::Mixed;
     wait_for(world, "does not agree on more data", |world| agree(world, 1 << node));
     let before = (world.counts.snapshots_checked, world.counts.file_drops);
