@@ -133,6 +133,13 @@ fn no_shortage_violates_anything() {
     try_seeds(rounds(usual, thorough), Plan::with_scarce_space, thorough, SwarmProgress::missing_shortages);
 }
 
+/// In this seed, a long history withholds the hints of much data, so the snapshot is far smaller than the data.
+#[test]
+fn a_small_disk_refuses_a_snapshot_although_hints_are_withheld() {
+    let report = run_or_panic(&Plan::with_absences(700_671));
+    assert!(report.counts.snapshots_full > 0, "{report:?}");
+}
+
 /// Filters decide which tombstones are dropped, under all faults. No deleted key returns.
 #[test]
 fn no_sweep_violates_anything() {
