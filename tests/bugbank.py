@@ -66,7 +66,11 @@ def main() -> int:
     parser.add_argument("--fit", action="store_true", help="only list the bugs that do not fit the code")
     parser.add_argument("--compile", action="store_true", help="only check that the code compiles with the bugs that fit")
     parser.add_argument("--jobs", type=int, default=(os.cpu_count() or 1) + 1, help="bugs to try at once (cores + 1)")
+    parser.add_argument("--share", nargs=2, type=int, default=[1, 1], metavar=("K", "N"), help="try only the Kth of every N bugs")
     options = parser.parse_args()
+    share, shares = options.share
+    if not 1 <= share <= shares:
+        parser.error("--share K N needs a K from 1 to N")
 
     bugs = load(ROOT)
     suites = os.environ.get("SUITES", "").split() or list(SUITES)
@@ -92,6 +96,7 @@ def main() -> int:
     programs = copy.build_tests({SUITES[suite].target for suite in suites})
     bank = Bank(programs, copy.tree, suites, float(os.environ.get("SLOWNESS", "1")), os.environ.get("CHECK") != "0")
     chosen = [bug for bug in bugs if bug.number not in misfits and (not options.numbers or bug.number in options.numbers)]
+    chosen = sorted(chosen, key=lambda bug: bug.number)[share - 1 :: shares]
     began = time.monotonic()
     missed = try_bugs(bank, chosen, options.jobs)
     print(f"{len(chosen) - len(missed)} of {len(chosen)} caught in {time.monotonic() - began:.0f} s")
