@@ -9,6 +9,8 @@ SEEDS ?= 100000
 FIRST ?= 0
 BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
+# The programs for this machine. NEW=DIR names ready ones.
+NATIVE_BIN = $(or $(NEW),$(BIN))
 LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
 # The commit of the last release.
 RELEASED := f25cc637
@@ -56,6 +58,7 @@ help-all:
 	@echo '  lint-js            lint the JavaScript of the status page; downloads Biome from conda-forge'
 	@echo '  audit              check the dependencies for security advisories; needs the network'
 	@echo '  proof              make test, differential and healing-test; the long tests try all their cases instead of a sample'
+	@echo '  release-check      every long check that has not passed for this commit; ARGS=--list only reports, MINUTES=n bounds the time'
 	@echo '  sanitize           the tests of C and unsafe code under AddressSanitizer, with SCRIPTS=1000 generated Lua scripts'
 	@echo '  sanitize-quick     a sample of those tests under valgrind, without another build'
 	@echo '  root-test          the tests that need root'
@@ -208,6 +211,10 @@ proof: cargo
 	@APEXKV_THOROUGH=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true $(MAKE) --no-print-directory test differential healing-test \
 	SEED=$(or $(SEED),$$(date +%s))
 
+.PHONY: release-check
+release-check: python
+	@python3 -BS tests/release/release_check.py --folder $(BUILD)/release-check $(MINUTES:%=--minutes %) $(EXTRA:%=--extra %) $(ARGS)
+
 root-test: cargo
 	$(CARGO) test --workspace --test as_root
 
@@ -236,32 +243,33 @@ sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
 	$(if $(filter no_%,$(KIND)),swarm,runs)::$(KIND) -- --nocapture
 
-cluster: build
-	@$(BIN)/apexkv-chaos cluster $(ARGS)
+cluster: $(if $(NEW),,build)
+	@$(NATIVE_BIN)/apexkv-chaos cluster $(ARGS)
 
-kill-leader: build
-	@$(BIN)/apexkv-chaos kill-leader $(ARGS)
+kill-leader: $(if $(NEW),,build)
+	@$(NATIVE_BIN)/apexkv-chaos kill-leader $(ARGS)
 
-demo: build
-	@$(BIN)/apexkv-chaos demo $(ARGS)
+demo: $(if $(NEW),,build)
+	@$(NATIVE_BIN)/apexkv-chaos demo $(ARGS)
 
-chaos: build
-	@$(BIN)/apexkv-chaos $(ARGS)
+chaos: $(if $(NEW),,build)
+	@$(NATIVE_BIN)/apexkv-chaos $(ARGS)
 
-faults: build
-	@$(BIN)/apexkv-chaos run --faults all --report $(BIN)/../faults.html $(ARGS)
+faults: $(if $(NEW),,build)
+	@mkdir -p $(BUILD)
+	@$(NATIVE_BIN)/apexkv-chaos run --faults all --report $(BUILD)/faults.html $(SEED:%=--seed %) $(ARGS)
 
 # On a real disk: the system's folder for temporary files is often memory, where a sync costs nothing.
 SCRATCH ?= target
 RUNS ?= 3
 ifneq ($(strip $(ARGS)),)
-bench: build
-	@$(BIN)/apexkv-chaos with-cluster --scratch-in $(SCRATCH) -- $(BIN)/apexkv-client bench $(ARGS)
+bench: $(if $(NEW),,build)
+	@$(NATIVE_BIN)/apexkv-chaos with-cluster --scratch-in $(SCRATCH) -- $(NATIVE_BIN)/apexkv-client bench $(ARGS)
 else
-bench: bench-build
+bench: $(if $(NEW),,bench-build)
 	@command -v python3 >/dev/null || { echo 'make: the table needs python3; one measurement does not: make bench ARGS="--workload set"' >&2; \
 	exit 1; }
-	@python3 -B tests/bench/table.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
+	@python3 -B tests/bench/table.py --bin $(NATIVE_BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
 endif
 
 BUILD_RELEASED = CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised
@@ -345,10 +353,10 @@ kubernetes-test: $(if $(NEW),,build)
 browser-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
-bench-coordination: $(BUILD)/etcd-load bench-build
+bench-coordination: $(BUILD)/etcd-load $(if $(NEW),,bench-build)
 	@python3 -B tests/bench/coordination.py $(PAIRS) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load $(ARGS)
 
-bench-collections: bench-build
+bench-collections: $(if $(NEW),,bench-build)
 	@python3 -B tests/bench/lists_and_sets.py $(PAIRS) $(ARGS)
 
 bench-import: $(if $(NEW),,build)
@@ -371,13 +379,13 @@ bench-stability: $(if $(NEW),,build)
 
 # Up to so many keys.
 KEYS_MAX ?= 1000000
-growth: build
+growth: $(if $(NEW),,build)
 	@command -v python3 >/dev/null || { echo 'make: growth needs python3' >&2; exit 1; }
-	@python3 -B tests/bench/growth.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS) --seconds $(or $(SECONDS),3) \
+	@python3 -B tests/bench/growth.py --bin $(NATIVE_BIN) --scratch-in $(SCRATCH) --runs $(RUNS) --seconds $(or $(SECONDS),3) \
 	--keys-max $(KEYS_MAX) $(ARGS)
 
-failover: build
-	@$(BIN)/apexkv-chaos failover --scratch-in $(SCRATCH) $(ARGS)
+failover: $(if $(NEW),,build)
+	@$(NATIVE_BIN)/apexkv-chaos failover --scratch-in $(SCRATCH) $(ARGS)
 
 # About 400 bytes of memory for each state of the largest set.
 STATES ?= 10000000
@@ -457,11 +465,11 @@ troubleshooting-test:
 lua-test:
 	$(USE_REDIS) tests/client_port/record_lua.py $(ARGS)
 
-btrfs-test: build
-	@unshare --mount tests/external/btrfs.sh $(BIN)
+btrfs-test: $(if $(NEW),,build)
+	@unshare --mount tests/external/btrfs.sh $(NATIVE_BIN)
 
-redis-tests: build
-	@tests/external/redis-py.sh $(abspath $(BIN))/apexkv $(abspath $(BIN)/..)/redis-py $(ARGS)
+redis-tests: $(if $(NEW),,build)
+	@tests/external/redis-py.sh $(abspath $(NATIVE_BIN))/apexkv $(abspath $(BUILD))/redis-py $(ARGS)
 
 # The imports need the client, which `cargo test --test` does not build.
 USE_BOTH_REDIS = newer=$(or $(REDIS_8_SERVER),$$($(LOCATE) redis-8)) && $(USE_REDIS) REDIS_8_SERVER=$$newer
@@ -528,9 +536,9 @@ eviction-test: $(if $(NEW),,build) bullmq
 	@NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/bench:tests/external/queues:tests/external/scale \
 	$(BUILD)/queues/venv/bin/python -B tests/external/eviction/eviction.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
-manual-test: build
+manual-test: $(if $(NEW),,build)
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis
-	$(BUILD)/manual/bin/python tests/manual.py --redis-clients $(BIN)
+	$(BUILD)/manual/bin/python tests/manual.py --redis-clients $(NATIVE_BIN)
 
 bugbank: cargo
 	@CARGO='$(CARGO)' tests/bugbank.py $(ARGS)
@@ -540,9 +548,6 @@ SHARE := $(DESTDIR)$(PREFIX)/share
 BASH := $(SHARE)/bash-completion/completions
 ZSH := $(SHARE)/zsh/site-functions
 FISH := $(SHARE)/fish/vendor_completions.d
-
-# The programs for this machine. NEW=DIR names ready ones.
-NATIVE_BIN = $(or $(NEW),$(BIN))
 
 install: $(if $(NEW),,build)
 	install -d '$(DESTDIR)$(PREFIX)/bin' '$(BASH)' '$(ZSH)' '$(FISH)'
