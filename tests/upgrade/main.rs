@@ -11,6 +11,7 @@ mod harness;
 mod large;
 mod level;
 mod load;
+mod mixed_proxies;
 mod nodes;
 mod proxy;
 mod pubsub;

@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
 pub(crate) struct ProxyProcess {
@@ -25,9 +25,19 @@ impl ProxyProcess {
         endpoint: &str,
         adjust: impl FnOnce(&mut Command) -> &mut Command,
     ) -> ProxyProcess {
+        ProxyProcess::start_program(Path::new(env!("CARGO_BIN_EXE_apexkv")), cluster, endpoint, adjust)
+    }
+
+    /// Like [`ProxyProcess::start`], with the server of any release.
+    pub(crate) fn start_program(
+        program: &Path,
+        cluster: &Cluster,
+        endpoint: &str,
+        adjust: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> ProxyProcess {
         let [address, admin] = [0, 1000].map(|offset| format!("127.0.0.1:{}", cluster.spare_port(0) + offset));
         let log = cluster.scratch().join("proxy.stderr");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
+        let mut command = Command::new(program);
         command.env_clear().envs(injected_bug());
         command.args(["proxy", "--endpoints", endpoint, "--listen", &address, "--listen-admin", &admin]);
         command.stderr(File::create(&log).expect("the scratch directory is writable"));
