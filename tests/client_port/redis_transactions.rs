@@ -5,7 +5,8 @@ use super::harness::*;
 use super::redis::{command, server};
 use apexkv::clients::limits::ClientLimits;
 use apexkv_kit::resp::array;
-use apexkv_kit::wait_until;
+use apexkv_kit::{TIMEOUT, wait_for, wait_until};
+use std::io::{BufRead, BufReader};
 use std::time::{Duration, Instant};
 
 impl RawClient {
@@ -293,7 +294,12 @@ fn clients_that_fill_the_output_share_with_unread_results_are_evicted() {
     let script = b"local s = string.rep('x', 1048576) local t = {} for i = 1, 16 do t[i] = s end return t";
     for slow in &mut slow {
         // A run that touches fresh memory on a busy machine may exceed its time.
-        slow.queue_bytes(&array(&[b"EVAL", script, b"0"]).repeat(5)).flush();
+        wait_for("a script's result begins", 4 * TIMEOUT, || {
+            slow.queue_bytes(&array(&[b"EVAL", script, b"0"])).flush();
+            let mut first_line = Vec::new();
+            BufReader::new(&mut *slow).read_until(b'\n', &mut first_line).expect("a reply");
+            first_line.starts_with(b"*16").then_some(())
+        });
     }
     wait_until("a client is evicted", || server.metrics.connections_cut.get() > 0);
     wait_until("others are served", || client.redis("INCR n") == r":1\r\n");
