@@ -21,6 +21,7 @@
 //! | `redis_transactions` | transactions and scripts of Redis clients |
 //! | `guarantees` | atomic reads, WATCH, expiry and late messages, each under the order of events that tests it |
 //! | `tls` | handshakes and certificates |
+//! | `permission_table` | the permissions that each command needs |
 //! | `users` | each command against each permission, logins, revocation |
 //! | `limits` | limits, timeouts, misbehaving clients, shutdown |
 
@@ -34,6 +35,7 @@ mod guarantees;
 mod harness;
 mod limits;
 mod order;
+mod permission_table;
 mod publish;
 mod redis;
 mod redis_transactions;

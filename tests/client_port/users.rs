@@ -2,6 +2,7 @@
 
 use super::certificates::Certificates;
 use super::harness::*;
+use super::permission_table::{SECRET, allows, grants, native_table, records, redis_table, users};
 use super::redis::command;
 use super::tools::names;
 use apexkv::clients::limits::ClientLimits;
@@ -18,7 +19,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const ROOT: &[u8] = b"the secret of root, of more than 32 bytes";
-const SECRET: &[u8] = b"the secret of all other users of these tests";
 
 /// Starts a leader with a root secret.
 fn server() -> TestServer {
@@ -27,13 +27,6 @@ fn server() -> TestServer {
     server.time.publish(1, 1_000, Instant::now());
     server.serve_early();
     server
-}
-
-fn grants(grants: &[&str]) -> User {
-    let grant = |text: &&str| {
-        text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes())).expect("a permission")
-    };
-    User { grants: grants.iter().map(grant).collect(), secrets: vec![Hash::of(SECRET)], ..User::default() }
 }
 
 fn library(server: &TestServer, name: &str, secret: &[u8]) -> Library {
@@ -61,72 +54,18 @@ fn is_denied(error: &Error) -> bool {
     matches!(error, Error::Refused { status: Status::Denied, .. })
 }
 
-/// The test users, with their grants and what these allow: `u` is logged in, `r` reads and `w` writes the key `a/k`,
-/// `l` lists the keys under `a/`, `a` lists all keys. `!` stands for admin.
-const USERS: [(&str, &[&str], &str); 7] = [
-    ("anonymous", &[], ""),
-    ("nothing", &["read-write:b/"], "u"),
-    ("reader", &["read:a/"], "url"),
-    ("writer", &["write:a/"], "uw"),
-    ("both", &["read:a/", "write:a"], "urwl"),
-    ("one-key", &["read-write:a/k", "read:a/l"], "urw"),
-    ("all", &["read-write:"], "urwla"),
-];
-
 fn with_users() -> TestServer {
     let server = server();
-    for (name, permissions, _) in &USERS[1..] {
-        put(&server, name, &grants(permissions));
+    for (name, user) in records() {
+        put(&server, name, &user);
     }
-    put(&server, "admin", &User { admin: true, ..grants(&[]) });
     server
-}
-
-/// Returns each user with what it may do.
-fn users() -> impl Iterator<Item = (&'static str, &'static str)> {
-    USERS
-        .iter()
-        .map(|(name, _, may)| (if *name == "anonymous" { "" } else { *name }, *may))
-        .chain([("admin", "urwla!")])
 }
 
 #[test]
 fn each_command_needs_its_permissions() {
-    let (server, transaction) = (with_users(), Transaction::new);
-    let scan = [0, 0, 0, 0, 0];
-    let peek = [&u32::MAX.to_le_bytes()[..], &[0; 8]].concat();
-    let record = grants(&[]).encode();
-    let table: [(Command, &[u8], Vec<u8>, &str); 29] = [
-        (Set, b"a/k", b"v".to_vec(), "w"),
-        (Get, b"a/k", vec![], "r"),
-        (Getv, b"a/k", vec![], "r"),
-        (Del, b"a/k", vec![], "w"),
-        (Cas, b"a/k", vec![0; 9], "rw"),
-        (Update, b"a/k", [&[1][..], &[0; 8]].concat(), "rw"),
-        (Update, b"a/k", vec![4, 1], "rw"),
-        (Scan, b"a/", scan.to_vec(), "l"),
-        (Scan, b"", scan.to_vec(), "a"),
-        (Scan, b"a/", vec![0, 0, 0, 0, 4], "l"),
-        (Scan, b"", vec![0, 0, 0, 0, 4], "a"),
-        (Peek, b"a/k", peek.clone(), "r"),
-        (Peek, b"a/", [&peek[..], &scan].concat(), "l"),
-        (Txn, b"", transaction().set(b"a/k", b"v").encode(), "w"),
-        (Txn, b"", transaction().remove(b"a/k").encode(), "w"),
-        (Txn, b"", transaction().replace(b"a/k", b"v").encode(), "rw"),
-        (Txn, b"", transaction().read(b"a/k").encode(), "r"),
-        (Txn, b"", transaction().look(b"a/k").encode(), "r"),
-        (Txn, b"", transaction().check(b"a/k", 7).set(b"a/k", b"v").encode(), "rw"),
-        (Txn, b"", transaction().present(b"a/k").encode(), "r"),
-        (Txn, b"", transaction().set(b"a/k", b"v").otherwise(b"a/k").encode(), "rw"),
-        (Txn, b"", transaction().encode(), "u"),
-        (Ping, b"", vec![], ""),
-        (Command::Status, b"", vec![], ""),
-        (Backup, b"", vec![1; 17], "!"),
-        (Backup, b"", vec![2; 9], "!"),
-        (Auth, b"", vec![AUTH_LIST, 1, 0, 0, 0], "!"),
-        (Auth, b"new", [&[AUTH_PUT, 9][..], &[0; 7], &record].concat(), "!"),
-        (Member, b"", b"\x01\0\0\0\0\0n4:8001".to_vec(), "!"),
-    ];
+    let server = with_users();
+    let table = native_table();
     for known in (0..=u8::MAX).filter_map(Command::from_byte) {
         assert!(table.iter().any(|(command, ..)| *command == known), "the table lacks {known:?}");
     }
@@ -134,7 +73,7 @@ fn each_command_needs_its_permissions() {
         let mut client = connect(&server, name);
         for (command, key, value, needs) in &table {
             let (status, text) = client.call(*command, key, value);
-            let allowed = needs.chars().all(|need| may.contains(need));
+            let allowed = allows(may, needs);
             assert_eq!(
                 status != Status::Denied,
                 allowed,
@@ -144,34 +83,6 @@ fn each_command_needs_its_permissions() {
         }
     }
 }
-
-/// Redis commands with the permissions that they need, in the letters of `USERS`. Every command without keys must be
-/// here, because it has to check permissions itself.
-const REDIS: &str = "
-    r: get a/k| mget a/k a/l| exists a/k| exists a/k a/l| ttl a/k| pttl a/k| strlen a/k| getrange a/k 0 1| substr a/k 0 1| touch a/k
-    r: type a/k| expiretime a/k| pexpiretime a/k| getex a/k| watch a/k| subscribe a/k| eval \"return redis.call('get', KEYS[1])\" 1 a/k
-    w: set a/k v| setex a/k 9 v| psetex a/k 9000 v| mset a/k v| del a/k| unlink a/k| del a/k a/k1| publish a/k m
-    w: eval \"return redis.call('set', 'a/k', 1)\" 0| eval \"return redis.call('del', 'a/k')\" 0
-    rw: incr a/k| decr a/k| incrby a/k 2| decrby a/k 2| incrbyfloat a/k 2| append a/k 1| setrange a/k 0 1| getset a/k 1| setnx a/k 1
-    rw: getdel a/k| expire a/k 9| pexpire a/k 9000| persist a/k| expireat a/k 99999999999| pexpireat a/k 99999999999999| msetnx a/k 1
-    rw: getex a/k ex 9| set a/k 1 get| rename a/k a/k1| renamenx a/k a/k1| copy a/k a/k1
-    l: keys a/*| scan 0 match a/*| psubscribe a/*| eval \"return redis.call('keys', 'a/*')\" 0
-    a: keys *| scan 0| randomkey| flushdb| flushall
-    u: dbsize| unsubscribe| punsubscribe| evalsha 0 0| eval_ro \"return 1\" 0| evalsha_ro 0 0| script flush| multi| exec| discard| unwatch
-    u: ping| echo x| client id| select 0| info| command count| config get x| role| time| wait 0 0| cluster info| asking| readonly
-    u: readwrite| function list| sunsubscribe| waitaof 0 0 0| pubsub channels| pubsub shardchannels| pubsub numpat
-    r: ssubscribe a/k| digest a/k| keyversion a/k| pubsub numsub a/k| pubsub shardnumsub a/k
-    w: spublish a/k m| msetex 1 a/k v
-    rw: delex a/k ifeq 1| delifeq a/k 1| set a/k v ifeq 1| msetex 1 a/k v xx
-    u: fcall f 0| fcall_ro f 0| function flush| function stats
-    !: function delete x
-    r: dump a/k
-    w: restore a/k 0 x
-    r: object encoding a/k| memory usage a/k
-    !: slowlog len| slowlog get| slowlog reset| config resetstat| config set list-compress-depth 1
-    !: acl users| acl list| monitor
-    u: acl whoami
-    : hello| auth x| reset| quit| apexkv relay 2";
 
 #[test]
 fn only_an_admin_lists_or_kills_the_connections_of_other_users() {
@@ -193,11 +104,7 @@ fn only_an_admin_lists_or_kills_the_connections_of_other_users() {
 #[test]
 fn each_redis_command_needs_its_permissions() {
     let server = with_users();
-    let lines = REDIS
-        .lines()
-        .filter_map(|line| line.trim().split_once(": ").or(line.trim().strip_prefix(": ").map(|rest| ("", rest))));
-    let table: Vec<(&str, &str)> =
-        lines.flat_map(|(needs, lines)| lines.split('|').map(move |line| (needs, line.trim()))).collect();
+    let table = redis_table();
     let mut names: Vec<&str> = table.iter().map(|(_, line)| line.split(' ').next().expect("a name")).collect();
     names.sort_unstable();
     names.dedup();
@@ -229,7 +136,7 @@ fn each_redis_command_needs_its_permissions() {
                 std::io::Read::read_exact(&mut client, &mut first[3..]).expect("the rest of the code");
                 matches!(&first, b"-NOAUTH" | b"-NOPERM")
             };
-            let allowed = needs.chars().all(|need| may.contains(need));
+            let allowed = allows(may, needs);
             assert_eq!(denied, !allowed, "{name:?}: {line}: {}", first.escape_ascii());
         }
     }

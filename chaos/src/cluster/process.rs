@@ -149,6 +149,10 @@ impl LocalCluster {
         for name in PER_NODE_VARIABLES {
             command.env_remove(name);
         }
+        // `make healing-test` mixes nodes with and without responder threads.
+        if node % 2 == 1 {
+            command.env_remove("APEXKV_TEST_RESPONDERS");
+        }
         command.envs(self.members[node].variables());
         command.stdout(out).stderr(errors);
         let mut running = self.running.0.lock();

@@ -10,6 +10,8 @@
 //! | `tls` | certificates, and moving a running cluster to TLS |
 //! | `user_apply` | users from a directory |
 //! | `users` | revoking permissions during failovers |
+//! | `permissions` | each command against each permission: at the leader, at a follower and through a proxy |
+//! | `responders` | replies that responder threads send |
 //! | `pools` | long-lived Redis connections: revoked logins, outages and pauses |
 //! | `root_secret` | a follower that lacks the root secret |
 //! | `messages` | pub/sub through the log, and the switch to the feed |
@@ -63,10 +65,12 @@ mod messages;
 mod notifications;
 pub(crate) mod outages;
 mod outsiders;
+mod permissions;
 mod pools;
 mod read_only;
 pub(crate) mod redelivery;
 mod replies;
+mod responders;
 mod restarts;
 mod role;
 mod root_secret;

@@ -87,6 +87,7 @@ impl Cluster {
                 (scratch.path().join(format!("node-{number}")), scratch.path().join(format!("node-{number}.stderr")));
             let mut node = Node::new(ports.peer(number), peers, data, output);
             node.flags = ["--segment-bytes", "1MiB", "--retain-log-bytes", "256MiB"].map(str::to_owned).to_vec();
+            node.has_responders = number.is_multiple_of(2);
             node
         };
         Cluster { nodes: (0..count).map(node).collect(), ports, scratch, _permit: permit }

@@ -35,6 +35,8 @@ pub(crate) struct Node {
     pub(crate) flags: Vec<String>,
     /// Its environment. From the test's own environment, only the injected bug (`APEXKV_BUG`) is passed on.
     pub(crate) environment: Vec<(String, OsString)>,
+    /// Whether responder threads send half of its replies, whatever the number of processors.
+    pub(crate) has_responders: bool,
     /// Limit on open files, if it is lowered.
     pub(crate) open_files: Option<u32>,
     /// Limit on the threads of its user, if it is lowered.
@@ -70,6 +72,7 @@ impl Node {
             data,
             flags: Vec::new(),
             environment: Vec::new(),
+            has_responders: false,
             open_files: None,
             threads: None,
             memory_kib: None,
@@ -114,6 +117,7 @@ impl Node {
             .env_clear()
             .envs(injected_bug())
             .env("APEXKV_TEST_LISTEN_MS", "0")
+            .envs(self.has_responders.then_some(("APEXKV_TEST_RESPONDERS", "1")))
             .envs(self.environment.iter().map(|(name, value)| (name, value)));
         if let Some(user) = self.user {
             std::os::unix::process::CommandExt::uid(&mut command, user);
