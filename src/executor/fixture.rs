@@ -15,6 +15,7 @@ use crate::service::replies::reply::Reply;
 use crate::service::replies::values::Values;
 use crate::service::scripts::long_work::ExecutorKind;
 use crate::storage::files::expiry_field::ExpiryTime;
+use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::files::put_chain::PutChains;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::fixture;
@@ -108,7 +109,7 @@ impl Node {
             core: ExecutorCore::new(ExecutorKind::Solo, Arc::default(), values.clone(), Arc::default(), time(0)),
             values,
             storage,
-            level: 2,
+            level: LEVEL_MAX,
             expired_at: 0,
             clients: 0,
             in_flight: VecDeque::new(),

@@ -27,7 +27,7 @@ fn node_with_little_memory() -> MemoryNode {
 #[test]
 fn level_3_takes_more_changes_than_level_2() {
     let push = format!("RPUSH list {}", each("#", 0..66_000));
-    assert_refused(&MemoryNode::start().redis().run(&push), "apexkv-client upgrade");
+    assert_refused(&MemoryNode::at_level(2, Limits::default()).redis().run(&push), "apexkv-client upgrade");
     let node = MemoryNode::at_level(3, Limits::default());
     assert_eq!(node.redis().run(&push), Reply::Number(66_000));
     assert_eq!(node.redis().run("LINDEX list -1"), Reply::text("65999"));

@@ -14,7 +14,7 @@ fn restore(redis: &mut Redis, payload: Vec<u8>) -> String {
 
 #[test]
 fn a_restored_dump_equals_the_original() {
-    let node = MemoryNode::at_level(4, Limits::default());
+    let node = MemoryNode::start();
     let redis = &mut node.redis();
     let types = [
         ("SETRANGE key #000 @", "GET key"),

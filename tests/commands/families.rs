@@ -1,6 +1,7 @@
 //! What a comparison with Redis cannot show about hashes, lists, sets and sorted sets: limits, and what is written.
 
 use super::node::MemoryNode;
+use crate::service::limits::Limits;
 use apexkv_kit::redis::{Redis, Reply};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -61,7 +62,9 @@ fn work_beyond_the_limits_is_refused_without_effect() {
     }
     assert_refused(&mut redis, "HRANDFIELD h -100000 WITHVALUES", "nothing was done");
     assert_refused(&mut redis, &format!("HMGET h{}", " f".repeat(50_000)), "nothing was done");
-    assert_refused(&mut redis, &format!("SADD s {}", words("", 0..70_000)), "nothing was done");
+    let at_level_2 = MemoryNode::at_level(2, Limits::default());
+    assert_refused(&mut at_level_2.redis(), &format!("SADD s {}", words("", 0..70_000)), "nothing was done");
+    assert_eq!(at_level_2.redis().run("EXISTS s"), Reply::Number(0));
     assert_refused(&mut redis, &format!("SSCAN s 0 MATCH {}", "?".repeat(100_000)), "a pattern has at most");
     assert_eq!(redis.run("SMEMBERS s"), Reply::texts(&["m"]));
 }

@@ -16,7 +16,7 @@ fn add_fields(redis: &mut Redis, key: &str, count: usize) {
 
 #[test]
 fn no_command_sees_a_due_field() {
-    let node = MemoryNode::at_level(4, Limits::default());
+    let node = MemoryNode::start();
     let redis = &mut node.redis();
     let cases = [
         ("HGET h f0", Reply::Nil),
@@ -43,7 +43,7 @@ fn no_command_sees_a_due_field() {
 
 #[test]
 fn the_last_field_takes_the_ttl_of_its_key_along() {
-    let node = MemoryNode::at_level(4, Limits::default());
+    let node = MemoryNode::start();
     let redis = &mut node.redis();
     add_fields(redis, "h", 1);
     redis.run("EXPIRE h 99999");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 fn start() -> MemoryNode {
     let command_time = Duration::from_secs(3_600);
-    MemoryNode::at_level(4, Limits { command_time, command_memory: (24 << 20).into(), ..Limits::default() })
+    MemoryNode::with(Limits { command_time, command_memory: (24 << 20).into(), ..Limits::default() })
 }
 
 fn load(redis: &mut Redis, body: &str) -> Reply {

@@ -14,6 +14,7 @@ use crate::service::replies::reply_queue::fixture::NoCluster;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::storage::files::feature::Feature;
+use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::fixture;
 use crate::storage::index::store::Store;
 use crate::watch::notifier::Notifier;
@@ -34,7 +35,7 @@ impl MemoryNode {
     }
 
     pub(super) fn with(limits: Limits) -> MemoryNode {
-        MemoryNode::at_level(2, limits)
+        MemoryNode::at_level(LEVEL_MAX, limits)
     }
 
     pub(super) fn at_level(level: u32, limits: Limits) -> MemoryNode {

@@ -113,7 +113,7 @@ fn read(store: &Store, key: &[u8], located: &Located) -> String {
 #[test]
 fn replies_events_exports_and_late_readers_see_the_value_of_their_version() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
-    let node = MemoryNode::at_level(4, Limits { piece_bytes: 8, ..Limits::default() });
+    let node = MemoryNode::with(Limits { piece_bytes: 8, ..Limits::default() });
     let store = &node.store;
     let mut redis = node.redis();
     let mut model = Model::new();
@@ -156,7 +156,7 @@ fn replies_events_exports_and_late_readers_see_the_value_of_their_version() {
 
 #[test]
 fn a_reader_outlasts_the_replacement_of_very_many_pieces() {
-    let node = MemoryNode::at_level(4, Limits { piece_bytes: 1, ..Limits::default() });
+    let node = MemoryNode::with(Limits { piece_bytes: 1, ..Limits::default() });
     let mut redis = node.redis();
     let text = "abcdefg".repeat(5_000);
     redis.run(&format!("SETRANGE k 1 {text}"));
@@ -172,7 +172,7 @@ fn a_reader_outlasts_the_replacement_of_very_many_pieces() {
 
 #[test]
 fn a_transaction_reads_the_bits_of_a_long_piece_before_and_after_its_change() {
-    let node = MemoryNode::at_level(4, Limits::default());
+    let node = MemoryNode::start();
     let mut redis = node.redis();
     let is_pieced = || node.store.lookup(b"k").expect("it exists").is_pieced();
     redis.run(&format!("SET k {}", "a".repeat(64 << 10)));
@@ -186,7 +186,7 @@ fn a_transaction_reads_the_bits_of_a_long_piece_before_and_after_its_change() {
 
 #[test]
 fn a_sparse_string_stays_sparse_while_the_index_is_spared() {
-    let node = MemoryNode::at_level(4, Limits::default());
+    let node = MemoryNode::start();
     let mut redis = node.redis();
     redis.run("SETBIT early 8000000 1");
     node.shared().space.set_rules(SpaceRules { forbids_new_pieces: true, ..SpaceRules::default() });

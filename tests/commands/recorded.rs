@@ -3,6 +3,8 @@
 use super::node::MemoryNode;
 use super::replay::{Round, path_of};
 use crate::service::limits::Limits;
+use crate::storage::files::membership::LEVEL_MAX;
+use apexkv_kit::rounds;
 use std::collections::BTreeSet;
 
 fn replay(node: &MemoryNode, name: &str) {
@@ -15,17 +17,25 @@ fn replay(node: &MemoryNode, name: &str) {
 fn strings_in_tiny_pieces_get_the_replies_of_redis() {
     for name in ["bits.txt", "keys.txt", "mixed.txt", "edges.txt", "newer_hashes_and_bits.txt"] {
         for piece_bytes in [1, 3, 8] {
-            replay(&MemoryNode::at_level(4, Limits { piece_bytes, ..Limits::default() }), name);
+            replay(&MemoryNode::with(Limits { piece_bytes, ..Limits::default() }), name);
         }
     }
 }
 
-/// Declares a test for each file in `redis/`.
+/// Replays at the highest feature level. A thorough run also tries each level from `oldest` on.
+fn replay_from_level(oldest: u32, name: &str) {
+    for level in rounds(LEVEL_MAX, oldest)..=LEVEL_MAX {
+        eprintln!("feature level {level}");
+        replay(&MemoryNode::at_level(level, Limits::default()), name);
+    }
+}
+
+/// Declares a test for each file in `redis/`, under the oldest feature level that has its commands.
 macro_rules! recordings {
     ($([level $level:literal] $($test:ident: $name:literal,)+)+) => {
         $($(#[test]
         fn $test() {
-            replay(&MemoryNode::at_level($level, Limits::default()), $name);
+            replay_from_level($level, $name);
         })+)+
 
         #[test]

@@ -31,8 +31,8 @@ fn fill(redis: &mut Redis, key: &str, count: usize) {
 }
 
 #[test]
-fn approximate_trimming_removes_the_oldest_entries_in_bounded_steps() {
-    let node = MemoryNode::start();
+fn approximate_trimming_removes_the_oldest_entries_in_bounded_steps_at_level_2() {
+    let node = MemoryNode::at_level(2, Limits::default());
     let mut redis = node.redis();
     fill(&mut redis, "s", 2_650);
     let steps = [

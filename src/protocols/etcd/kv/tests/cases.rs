@@ -407,6 +407,7 @@ fn every_kind_of_long_read_ends_at_its_deadline() {
 #[test]
 fn a_delete_of_too_many_keys_is_refused_and_not_split_until_level_3() {
     let mut node = Node::new();
+    node.level = 2;
     node.fill(BULK_OPERATIONS_MAX, b"");
     assert_eq!(node.call(&delete("k", "l")).map_err(|status| status.code), Err(Code::InvalidArgument));
     assert_eq!(node.values.store.keys(), BULK_OPERATIONS_MAX as u64);
