@@ -3,6 +3,7 @@
 
 use crate::replica::eviction::EvictionRules;
 use crate::replica::headroom::DiskSpace;
+use crate::replica::resources::{ClusterResources, DiskRoom};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -33,6 +34,22 @@ pub(crate) struct Surroundings {
 }
 
 impl Surroundings {
+    /// Sets all fields that follow from the reports of the voters.
+    pub(crate) fn take_reports(&mut self, cluster: &ClusterResources, room: &DiskRoom) {
+        self.majority_disk = cluster.majority_disk();
+        self.disk_room = room.bytes();
+        self.peers_index_capacity = cluster.peers_index_capacity();
+        self.peers_index_stop = cluster.peers_index_stop();
+    }
+
+    /// Sets the bounds that this node's memory puts on an index that now has `index_bytes`.
+    pub(crate) fn bound_own_index(&mut self, index_bytes: u64, capacity: u64, stop: u64) {
+        // A leader of 0.4.0 obeys only the capacity.
+        let capacity_max = if self.eviction_rules.is_none() { stop.max(index_bytes) } else { u64::MAX };
+        self.own_index_capacity = Some(capacity.min(capacity_max));
+        self.own_index_stop = Some(stop);
+    }
+
     /// The size of the index at which the first voter has only the reserve of its memory left.
     pub(super) fn index_stop(&self) -> u64 {
         self.own_index_stop.unwrap_or(u64::MAX).min(self.peers_index_stop.unwrap_or(u64::MAX))

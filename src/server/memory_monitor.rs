@@ -55,10 +55,7 @@ pub(super) fn start(
                 usual_margin: memory::plan().margin() as i64,
             });
             shared.surroundings.update(|surroundings| {
-                // A leader of 0.4.0 obeys only the capacity.
-                let stop = if surroundings.eviction_rules.is_none() { bounds.stop.max(index as u64) } else { u64::MAX };
-                surroundings.own_index_capacity = Some(bounds.capacity.min(stop));
-                surroundings.own_index_stop = Some(bounds.stop);
+                surroundings.bound_own_index(index as u64, bounds.capacity, bounds.stop);
             });
             let in_use = size - margin - free;
             if in_use - index - history > UNTRIMMED_BYTES_MAX {

@@ -68,6 +68,8 @@ pub(crate) trait RaftHost<C> {
 pub(crate) enum TurnStep {
     HandledEvent,
     Ticked,
+    /// Other threads have just learned whether this node serves.
+    ServingPublished,
     /// All entries of the log are readable, and the position is published.
     Published,
     /// The last request in flight has completed, and the leadership transfer has begun.

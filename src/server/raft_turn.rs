@@ -232,6 +232,7 @@ impl<C: Clone> ReplicaDriver<C> {
         }
         shared.space.set_rules(self.replica.space().rules());
         read_queue.set_serving(self.replica.serving());
+        host.observe(TurnStep::ServingPublished, &self.replica);
         read_queue.set_overdue(self.replica.overdue());
         read_queue.lease().set_end(self.replica.read_lease_end());
         self.publish_fork();

@@ -226,20 +226,15 @@ impl Vitals {
             cluster.peers_keep_room_for_records(),
         );
         memory::set_peers_size(cluster.peers_memory_bytes().unwrap_or(u64::MAX));
-        self.surroundings.update(|surroundings| {
-            surroundings.majority_disk = cluster.majority_disk();
-            surroundings.peers_index_capacity = cluster.peers_index_capacity();
-            surroundings.peers_index_stop = cluster.peers_index_stop();
-        });
+        self.surroundings.update(|surroundings| surroundings.take_reports(&cluster, &self.disk_room));
     }
 
-    /// Publishes the rules of eviction, and the room on the disks.
+    /// Publishes the rules of eviction, and samples the room on the disks.
     fn publish_eviction(&mut self) {
         let Some((member, values)) = self.status.member.get().zip(self.status.values.get()) else { return };
         eviction::publish_rules(values, &member.shared);
         let cluster = self.cluster_resources(&member.peers);
         self.disk_room.sample(&cluster);
-        self.surroundings.update(|surroundings| surroundings.disk_room = self.disk_room.bytes());
     }
 
     /// Publishes how much history the archivers and etcd's clients still need.

@@ -38,7 +38,7 @@ SUITES = {
 FAILED = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. FAILED$", re.MULTILINE)
 PASSED = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. ok$", re.MULTILINE)
 # How the simulator and the random tests of Raft name the one of their many seeds that fails.
-FAILING_SEED = re.compile(r"(?:replay: |failed with )APEXKV_SEED=(\d+)")
+FAILING_SEED = re.compile(r"(?:replay: make sim KIND=\w+ FIRST=|failed with APEXKV_SEED=)(\d+)")
 # Other tests print each seed before they try it, so the last one has failed.
 TRIED_SEED = re.compile(r"^APEXKV_SEED=(\d+)$", re.MULTILINE)
 
@@ -106,6 +106,7 @@ class Bank:
             "APEXKV_FAILURES": "1",
             "APEXKV_MODEL": "full",
             "APEXKV_SEEDS": str(SUITES[suite].seeds),
+            "APEXKV_SHRINK": "0",
             "APEXKV_THOROUGH": "1",
             "RUST_BACKTRACE": "0",
         }

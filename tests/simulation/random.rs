@@ -1,6 +1,5 @@
 //! Random numbers for the simulator, from a seeded generator whose stream never changes.
 
-use apexkv_kit::{fixed_seed, setting};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -45,11 +44,4 @@ impl Random {
         let top = (from.max(1) << self.below(magnitudes + 1)).saturating_mul(2).min(to);
         self.between((from, top.max(from)))
     }
-}
-
-/// Returns the seeds that the environment asks for, or else the first `usual` ones. Prints each seed when it is taken.
-pub(crate) fn seeds(usual: u64) -> impl Iterator<Item = u64> {
-    let first = fixed_seed().or_else(|| setting("APEXKV_FIRST")).unwrap_or(0);
-    let count = if fixed_seed().is_some() { 1 } else { setting("APEXKV_SEEDS").unwrap_or(usual) };
-    (first..first + count).inspect(|seed| eprintln!("APEXKV_SEED={seed}"))
 }

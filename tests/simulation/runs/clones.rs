@@ -11,8 +11,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use apexkv_kit::{fixed_seed, rounds, setting};
-
 use crate::peers::members::addresses::Addresses;
 use crate::peers::members::identity::{IdentityVerdict, ThisNode, Watermark, judge};
 use crate::peers::members::known_members::KnownMembers;
@@ -21,6 +19,7 @@ use crate::peers::members::watermarks::Watermarks;
 use crate::peers::wire::handshake::Hello;
 use crate::replica::position::PublishedPosition;
 use crate::simulation::random::Random;
+use crate::simulation::runs::counts::Counts;
 use crate::simulation::world::node::number_of;
 use crate::storage::disk::Disk;
 use crate::storage::disk::simulated::SimulatedDisk;
@@ -33,18 +32,14 @@ const STEPS: usize = 200;
 /// The boot counter of an old copy. Every peer has seen a later boot.
 const OLD_BOOT: u64 = 1;
 
-#[test]
-fn no_clone_displaces_its_original() {
-    let first = setting::<u64>("APEXKV_FIRST").unwrap_or(0);
-    let count = setting::<u64>("APEXKV_SEEDS").unwrap_or(rounds(100, 5_000));
-    for seed in fixed_seed().map_or(first..first + count, |seed| seed..seed + 1) {
-        let world = World::new(seed);
-        world.link_all();
-        for _ in 0..STEPS {
-            world.step();
-        }
-        world.link_all();
+pub(super) fn play(seed: u64) -> Counts {
+    let world = World::new(seed);
+    world.link_all();
+    for _ in 0..STEPS {
+        world.step();
     }
+    world.link_all();
+    Counts::default()
 }
 
 /// How the members of a seed find each other.

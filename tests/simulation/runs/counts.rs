@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use apexkv::replica::outcome::Outcome;
 
-/// A counter's label, its field, and whether a thorough run must make it nonzero.
+/// A counter's label, its field, and whether a thorough run of the plain seeds must make it nonzero.
 type Counter = (&'static str, fn(&mut Counts) -> &mut u64, bool);
 
 const COVERED: bool = true;
@@ -17,6 +17,8 @@ macro_rules! counts {
             $($(#[$doc])* pub(crate) $name: u64,)*
             /// Injected faults, by kind.
             pub(crate) faults: BTreeMap<&'static str, u64>,
+            /// For each field of `Surroundings`, the samples in which the field was set.
+            pub(crate) surroundings: BTreeMap<&'static str, u64>,
         }
 
         pub(crate) const COUNTERS: &[Counter] = &[$(($label, |all| &mut all.$name, false $(|| $is_covered)?),)*];
@@ -228,6 +230,22 @@ counts! {
     long_runs: "long runs",
     reservation_waits: "waits for reserved keys",
     pipelines_timed_out: "pipelines timed out",
+    late_outcomes: "outcomes from responders" COVERED,
+    proxy_replies: "replies through the proxy" COVERED,
+    proxy_replies_from_log: "of these from the log" COVERED,
+    /// The leaders of two later terms have found the same reply.
+    proxy_two_failovers: "replies found by two leaders",
+    proxy_fourth_leaders: "commands at a fourth leader",
+    /// The log names a write after a refused write.
+    proxy_refusals_before_writes: "refusals before a write",
+    /// A batch has arrived after the proxy had left its attachment.
+    proxy_late_batches: "late proxied batches",
+    /// A leader has left an attachment whose write may still commit.
+    proxy_undecided_writes: "undecided proxied writes",
+    /// A report of a deposed leader has arrived after a report of its successor.
+    proxy_late_reports: "late reports to the proxy",
+    proxy_closes: "proxied connections closed",
+    lasting_forks: "nodes that stay forked",
     /// Operations in the histories that were checked.
     checked: "operations checked",
     undecided: "histories undecided",
@@ -239,6 +257,9 @@ impl Counts {
         let mut other = other.clone();
         for (_, number, _) in COUNTERS {
             *number(self) += *number(&mut other);
+        }
+        for (field, count) in other.surroundings {
+            *self.surroundings.entry(field).or_default() += count;
         }
         for (kind, count) in other.faults {
             *self.faults.entry(kind).or_default() += count;

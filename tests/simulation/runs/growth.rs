@@ -3,11 +3,11 @@
 //! A follower whose disk the store has outgrown must catch up after deletes.
 
 use apexkv::storage::files::manifest::FILES_MAX;
-use apexkv_kit::{fixed_seed, rounds, setting};
 
 use crate::simulation::faults::absences::rot_old_files;
 use crate::simulation::faults::scarce::expect_producer;
 use crate::simulation::plan::{Death, MILLISECOND, Plan, Release, SECOND, ScarcityPlan};
+use crate::simulation::runs::counts::Counts;
 use crate::simulation::runs::schedules::calm_plan;
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::World;
@@ -110,52 +110,39 @@ fn fill_disks_and_delete(world: &mut World) {
     settle(world, "does not agree after full disks");
 }
 
-fn seeds(usual: u64) -> std::ops::Range<u64> {
-    let first = fixed_seed().or(setting("APEXKV_FIRST")).unwrap_or(0);
-    let count = if fixed_seed().is_some() { 1 } else { setting("APEXKV_SEEDS").unwrap_or(rounds(usual, 20)) };
-    first..first + count
+fn heal_full_follower(seed: u64, retain_log_bytes: u64) {
+    let mut plan = Plan { file_weight: 1, evicts: false, ..plan_of(seed) };
+    plan.limits.retain_log_bytes = retain_log_bytes;
+    let mut world = World::new(plan);
+    world.quiet = true;
+    expect_producer(&mut world);
+    wait_for(&mut world, "does not agree", |world| world.leader().is_some() && agree(world, 0));
+    let node = (world.leader().expect("a node leads") + 1) % 3;
+    world.members[node].resize_disk(Some(40 * SEGMENT));
+    let leader_bytes = |world: &World| world.leader().map(|node| world.members[node].running().store.live_bytes());
+    let peak = world.random.between((48, 56)) * SEGMENT;
+    world.backlog.mode = BacklogMode::Producing;
+    wait_for(&mut world, "stops growing", |world| live_bytes(world) >= peak);
+    world.backlog.mode = BacklogMode::Consuming;
+    wait_for(&mut world, "takes no deletes", |world| leader_bytes(world).is_some_and(|bytes| bytes < 16 * SEGMENT));
+    world.backlog.mode = BacklogMode::Mixed;
+    assert_eq!(world.counts.snapshots_begun, 0, "the log lacks the next entry of {node}");
+    world.run_until(world.now + 60 * SECOND);
+    wait_for(&mut world, "leaves a full follower behind", |world| agree(world, 0));
+    assert_eq!(world.counts.file_drops, 1);
+    let store = &world.members[node].running().store;
+    world.oracle.model.compare(node, store.applied(), store, false);
+    expect_producer(&mut world);
+    wait_for(&mut world, "does not agree after the refill", |world| agree(world, 0));
 }
 
-#[test]
-#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
-fn a_full_follower_heals_after_deletes_that_it_cannot_reach() {
-    for seed in seeds(2) {
-        println!("APEXKV_SEED={seed}");
-        let mut plan = Plan { file_weight: 1, evicts: false, ..plan_of(seed) };
-        plan.limits.retain_log_bytes = if seed.is_multiple_of(2) { u64::MAX } else { 24 * SEGMENT };
-        let mut world = World::new(plan);
-        world.quiet = true;
-        expect_producer(&mut world);
-        wait_for(&mut world, "does not agree", |world| world.leader().is_some() && agree(world, 0));
-        let node = (world.leader().expect("a node leads") + 1) % 3;
-        world.members[node].resize_disk(Some(40 * SEGMENT));
-        let leader_bytes = |world: &World| world.leader().map(|node| world.members[node].running().store.live_bytes());
-        let peak = world.random.between((48, 56)) * SEGMENT;
-        world.backlog.mode = BacklogMode::Producing;
-        wait_for(&mut world, "stops growing", |world| live_bytes(world) >= peak);
-        world.backlog.mode = BacklogMode::Consuming;
-        wait_for(&mut world, "takes no deletes", |world| leader_bytes(world).is_some_and(|bytes| bytes < 16 * SEGMENT));
-        world.backlog.mode = BacklogMode::Mixed;
-        assert_eq!(world.counts.snapshots_begun, 0, "the log lacks the next entry of {node}");
-        world.run_until(world.now + 60 * SECOND);
-        wait_for(&mut world, "leaves a full follower behind", |world| agree(world, 0));
-        assert_eq!(world.counts.file_drops, 1);
-        let store = &world.members[node].running().store;
-        world.oracle.model.compare(node, store.applied(), store, false);
-        expect_producer(&mut world);
-        wait_for(&mut world, "does not agree after the refill", |world| agree(world, 0));
-    }
-}
-
-#[test]
-#[expect(clippy::print_stdout, reason = "a failure must show its seed")]
-fn a_store_outgrows_its_manifest_and_survives_corruption_and_full_disks() {
-    for seed in seeds(1) {
-        println!("APEXKV_SEED={seed}");
-        let mut world = World::new(plan_of(seed));
-        world.quiet = true;
-        grow(&mut world, if seed % 10 == 9 { 14 } else { 2 });
-        refill(&mut world);
-        fill_disks_and_delete(&mut world);
-    }
+pub(super) fn play(seed: u64) -> Counts {
+    heal_full_follower(2 * seed, u64::MAX);
+    heal_full_follower(2 * seed + 1, 24 * SEGMENT);
+    let mut world = World::new(plan_of(seed));
+    world.quiet = true;
+    grow(&mut world, if seed % 10 == 9 { 14 } else { 2 });
+    refill(&mut world);
+    fill_disks_and_delete(&mut world);
+    world.counts
 }

@@ -6,18 +6,16 @@ use apexkv::replica::event::{ClientBatch, Event};
 use apexkv::replica::permissions::Permissions;
 use apexkv::storage::disk::simulated::DiskImage;
 use apexkv::storage::files::record::{Operation, encode_operation};
-use apexkv_kit::{fixed_seed, rounds, setting};
 
 use crate::simulation::oracles::forks::Branches;
 use crate::simulation::plan::{Death, Fault, LEADER, MILLISECOND, Plan, Release, SECOND, Time};
 use crate::simulation::random::Random;
+use crate::simulation::runs::counts::Counts;
 use crate::simulation::runs::schedules::calm_plan;
 use crate::simulation::runs::{agree, describe, wait_for};
 use crate::simulation::world::pipelines::FENCES;
 use crate::simulation::world::{SimEvent, World};
 
-/// The number of seeds, usually and with `APEXKV_THOROUGH=1`.
-const SEEDS: (u64, u64) = (20, 500);
 /// Nodes start and fail for this long after the restore.
 const TURMOIL: Time = 2 * SECOND;
 /// Covers several campaign bans of leaders that only forked nodes follow.
@@ -160,8 +158,7 @@ fn settle(world: &mut World) -> Vec<(u64, u64)> {
     settled_forks(world).expect("the cluster has settled")
 }
 
-/// Returns whether a node stays forked.
-fn play(seed: u64) -> bool {
+pub(super) fn play(seed: u64) -> Counts {
     let mut world = World::new(plan_of(seed));
     let images = take_images(&mut world);
     restore(&mut world, images);
@@ -180,21 +177,5 @@ fn play(seed: u64) -> bool {
     write(&mut world, 60);
     world.run_until(world.now + SECOND);
     assert_eq!(settle(&mut world), forks, "a forked node has restarted, or changed its data");
-    !forks.is_empty()
-}
-
-#[test]
-fn no_restore_of_old_images_violates_anything() {
-    let (usual, thorough) = SEEDS;
-    let first = setting("APEXKV_FIRST").unwrap_or(0);
-    let count = setting("APEXKV_SEEDS").unwrap_or(rounds(usual, thorough));
-    let seeds = fixed_seed().map_or(first..first + count, |seed| seed..seed + 1);
-    let mut forked = 0;
-    for seed in seeds.clone() {
-        let has_fork = std::panic::catch_unwind(|| play(seed))
-            .unwrap_or_else(|_| panic!("replay: APEXKV_SEED={seed} cargo test --lib no_restore"));
-        forked += u64::from(has_fork);
-    }
-    eprintln!("{forked} of the seeds {seeds:?} leave a node forked");
-    assert!(forked > 0 || seeds.end - seeds.start < usual, "no seed leaves a node forked");
+    Counts { lasting_forks: forks.len() as u64, ..world.counts }
 }

@@ -2,7 +2,9 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `swarm` | the tests that run many seeds |
+//! | `kinds` | the table of all kinds of seeds |
+//! | `swarm` | the loop that runs many seeds of a kind |
+//! | `kept` | single seeds that are kept as tests |
 //! | `schedules` | hand-written schedules |
 //! | `busy` | schedules of busy machines and frozen leaders |
 //! | `clones` | seeds in which machines are cloned and members move |
@@ -22,18 +24,22 @@ pub(crate) mod counts;
 mod failovers;
 mod growth;
 mod images;
+mod kept;
+mod kinds;
 mod proxied;
 pub(crate) mod report;
 mod returns;
 mod scans;
 pub(crate) mod schedules;
 mod slow_links;
-pub(crate) mod swarm;
+mod swarm;
 mod tied_clocks;
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
+
+use apexkv::storage::files::feature::Feature;
 
 use crate::simulation::faults::absences::endure_absence;
 use crate::simulation::faults::frozen::spend_margin;
@@ -45,6 +51,7 @@ use crate::simulation::runs::counts::Counts;
 use crate::simulation::world::members::membership_is_settled;
 use crate::simulation::world::node::number_of;
 use crate::simulation::world::pipelines::pipelines_are_answered;
+use crate::simulation::world::pipelines::proxied::SimulatedProxy;
 use crate::simulation::world::read_leases::holds_due_read_lease;
 use crate::simulation::world::upgrade::upgrade_is_due;
 use crate::simulation::world::watchers::watches_are_complete;
@@ -90,6 +97,12 @@ pub(crate) fn run(plan: &Plan) -> Result<RunReport, Violation> {
     let outcome = catch_unwind(AssertUnwindSafe(|| play(world.insert(World::new(plan.clone())))));
     let now = world.as_ref().map_or(0, |world| world.now);
     outcome.map_err(|_| Violation { message: LAST_PANIC.take(), now })
+}
+
+/// Runs a seed that drives its own world. Returns the message of a violation.
+fn run_scenario(play: fn(u64) -> Counts, seed: u64) -> Result<Counts, String> {
+    capture_panics();
+    catch_unwind(|| play(seed)).map_err(|_| LAST_PANIC.take())
 }
 
 pub(crate) fn run_or_panic(plan: &Plan) -> RunReport {
@@ -144,6 +157,9 @@ fn play(world: &mut World) -> RunReport {
     let agreed_after = wait_for(world, "does not agree", |world| agree(world, isolated));
     if !world.plan.corrupts_all {
         wait_for(world, "leaves a pipeline waiting", |world| pipelines_are_answered(world, isolated));
+        wait_for(world, "leaves a proxied command waiting", |world| {
+            world.proxy.as_ref().is_none_or(SimulatedProxy::is_idle) || !can_serve_proxies(world, isolated)
+        });
         wait_for(world, "does not expire its values", |world| {
             agree(world, isolated) && all_have_expired(world, isolated)
         });
@@ -195,6 +211,11 @@ fn play(world: &mut World) -> RunReport {
     lose_power(world);
     let (counts, trace) = (world.counts.clone(), world.trace.0);
     RunReport { counts, trace, served_after, agreed_after, committed: world.oracle.commit() }
+}
+
+/// A cluster with an absent member stays at its old feature level.
+fn can_serve_proxies(world: &World, isolated: u64) -> bool {
+    world.processes(isolated).any(|process| Feature::Origins.is_available_at(process.read_queue.level()))
 }
 
 fn count_from_oracle(World { counts, oracle, .. }: &mut World) {

@@ -21,8 +21,10 @@ pub(crate) struct SwarmProgress {
     begun: Instant,
     bar: Option<ProgressBar>,
     last_line: Instant,
-    done: u64,
-    counts: Counts,
+    /// The number of seeds without a violation.
+    pub(crate) done: u64,
+    pub(crate) failures: Vec<String>,
+    pub(crate) counts: Counts,
     committed: u64,
     /// Milliseconds after healing.
     served_after: Vec<u64>,
@@ -46,6 +48,7 @@ impl SwarmProgress {
             bar,
             last_line: Instant::now(),
             done: 0,
+            failures: Vec::new(),
             counts: Counts::default(),
             committed: 0,
             served_after: Vec::new(),
@@ -53,13 +56,18 @@ impl SwarmProgress {
         }
     }
 
-    /// Adds the result of a seed without a violation.
-    pub(crate) fn add(&mut self, report: &RunReport) {
-        self.counts.add(&report.counts);
-        self.done += 1;
+    /// Adds the result of a plan without a violation.
+    pub(crate) fn add_report(&mut self, report: &RunReport) {
         self.committed += report.committed;
         self.served_after.push(report.served_after / 1000);
         self.agreed_after.push(report.agreed_after / 1000);
+        self.add(&report.counts);
+    }
+
+    /// Adds the counts of a seed without a violation.
+    pub(crate) fn add(&mut self, counts: &Counts) {
+        self.counts.add(counts);
+        self.done += 1;
         let seconds = self.begun.elapsed().as_secs_f64();
         let speed = format!(
             "{:.0} schedules/s, {:.0} core events/s",
@@ -84,106 +92,43 @@ impl SwarmProgress {
         }
     }
 
-    /// Returns the kinds of compaction, repair and other events that no seed has covered.
-    pub(crate) fn missing(&self) -> Vec<&'static str> {
-        let mut counts = self.counts.clone();
-        let missing = COUNTERS.iter().filter(|(_, number, is_covered)| *is_covered && *number(&mut counts) == 0);
-        missing.map(|(label, ..)| *label).collect()
+    /// Prints and keeps the description of a failing seed.
+    pub(crate) fn fail(&mut self, text: String) {
+        self.print(&text);
+        self.failures.push(text);
     }
 
-    /// Returns the kinds of membership changes that no seed has covered.
-    pub(crate) fn missing_changes(&self) -> Vec<&'static str> {
-        let kinds = [
-            ("lost disks", self.counts.disks_lost),
-            ("disks that came back", self.counts.disks_back),
-            ("new members", self.counts.admitted),
-            ("removed members", self.counts.removed),
-            ("removals after a drain", self.counts.removals_after_drain),
-            ("drains that time out", self.counts.removals_after_timeout),
-            ("corrupt logs", self.counts.repairs_begun),
-        ];
-        kinds.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
-    }
-
-    /// Returns what a run with read leases must not lack.
-    pub(crate) fn missing_read_leases(&self) -> Vec<&'static str> {
-        if self.counts.lease_reads == 0 { vec!["reads confirmed by a read lease"] } else { Vec::new() }
-    }
-
-    pub(crate) fn missing_passes(&self) -> Vec<&'static str> {
-        if self.counts.filter_passes == 0 { vec!["passes over the hints"] } else { Vec::new() }
-    }
-
-    pub(crate) fn missing_within_entries(&self) -> Vec<&'static str> {
-        let counted = [("backups", self.counts.partial_backups), ("power cuts", self.counts.partial_power_cuts)];
-        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
-    }
-
-    pub(crate) fn missing_drops(&self) -> Vec<&'static str> {
-        let counted = [
-            ("drops of obsolete files", self.counts.file_drops),
-            ("drops of quarantined files", self.counts.quarantines_dropped),
-            ("quarantines kept without room", self.counts.quarantines_kept),
-            ("checks that found corruption", self.counts.checks_failed),
-            ("evictions", self.counts.evicted),
-        ];
-        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
-    }
-
-    pub(crate) fn missing_margins(&self) -> Vec<&'static str> {
-        let counted = [
-            ("faults that leave no margin", self.counts.margins_withheld),
-            ("margins beside an impaired voter", self.counts.margins_spent_despite_faults),
-        ];
-        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
-    }
-
-    pub(crate) fn missing_shortages(&self) -> Vec<&'static str> {
-        let counted = [
-            ("refusals in the headroom", self.counts.refused_for_headroom),
-            ("refusals for the index", self.counts.refused_for_index),
-            ("paced deletes", self.counts.paced_removals),
-            ("waits for merges", self.counts.waits_for_merges),
-            ("evictions for memory", self.counts.evicted_for_memory),
-            ("batches with accounting", self.counts.batches_with_accounting),
-            ("batches on full disks", self.counts.batches_on_full_disks),
-            ("batches without new pieces", self.counts.batches_without_pieces),
-            ("deleted backlogs", self.counts.backlogs_drained),
-        ];
-        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
-    }
-
-    pub(crate) fn missing_outages(&self) -> Vec<&'static str> {
-        let counted = [("counted outages", self.counts.outages_skipped), ("pauses", self.counts.uncounted_outages)];
-        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
-    }
-
-    /// Prints the statistics, and the verdict as the last line.
-    pub(crate) fn end(mut self, violations: usize) {
+    /// Prints the verdict. A run that has shown its progress first prints its statistics.
+    pub(crate) fn end(&mut self, kind: &str) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
+            self.print_statistics();
         }
         let seconds = self.begun.elapsed().as_secs_f64();
+        let violations = self.failures.len() as u64;
+        let ended = self.done + violations;
+        eprintln!("{kind}: {violations} violations in {ended} seeds from {} on, in {seconds:.0} s", self.first);
+    }
+
+    fn print_statistics(&mut self) {
         let mut sums: Vec<(&str, u64)> =
             COUNTERS.iter().map(|(what, number, _)| (*what, *number(&mut self.counts))).collect();
         sums.push(("entries committed", self.committed));
+        sums.retain(|(_, count)| *count > 0);
         eprintln!("\nwhat happened\n{}", table(&sums));
         let mut faults: Vec<(&str, u64)> = self.counts.faults.iter().map(|(kind, count)| (*kind, *count)).collect();
         faults.push(("total", faults.iter().map(|(_, count)| count).sum()));
         eprintln!("faults\n{}", table(&faults));
         for (what, times) in [("served", &mut self.served_after), ("agreed", &mut self.agreed_after)] {
+            if times.is_empty() {
+                continue;
+            }
             times.sort_unstable();
             let at = |share: usize| {
                 times.get((times.len() * share / 100).min(times.len().saturating_sub(1))).copied().unwrap_or(0)
             };
             eprintln!("{what} after healing, ms: median {}, 99 % {}, worst {}", at(50), at(99), at(100));
         }
-        let (ended, rate) = (self.done + violations as u64, self.counts.events as f64 / seconds);
-        let last = self.first + self.seeds.saturating_sub(1);
-        eprintln!(
-            "{violations} violations in {ended} schedules (seeds {} to {last}, {seconds:.0} s, {rate:.0} events/s)",
-            self.first
-        );
     }
 }
 

@@ -11,17 +11,15 @@ use apexkv::replica::event::{ClientBatch, Event};
 use apexkv::replica::permissions::Permissions;
 use apexkv::replica::start::Limits;
 use apexkv::storage::files::record::{Operation, encode_operation};
-use apexkv_kit::{fixed_seed, rounds, setting};
 
 use crate::simulation::plan::{Death, Fault, LargeStorePlan, MILLISECOND, Plan, Release, SECOND, Time};
 use crate::simulation::random::Random;
+use crate::simulation::runs::counts::Counts;
 use crate::simulation::runs::schedules::calm_plan;
 use crate::simulation::runs::{agree, describe, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::pipelines::FENCES;
 
-/// The number of seeds, usually and with `APEXKV_THOROUGH=1`.
-const SEEDS: (u64, u64) = (2, 48);
 const MINUTE: Time = 60 * SECOND;
 const SEGMENT_BYTES: u64 = 32 << 10;
 const RETAINED_SEGMENTS: u64 = 3;
@@ -216,7 +214,7 @@ impl Run {
     }
 }
 
-fn play(seed: u64) {
+pub(super) fn play(seed: u64) -> Counts {
     let kind = [Kind::LightWrites, Kind::HeavyWrites, Kind::Mixed][seed as usize % 3];
     let mut world = World::new(plan_of(seed, kind));
     world.oracle.state_check_every = 2_000;
@@ -237,15 +235,5 @@ fn play(seed: u64) {
         let store = &member.running().store;
         run.world.oracle.model.compare(node, store.applied(), store, false);
     }
-}
-
-#[test]
-fn no_return_costs_a_needless_snapshot() {
-    let (usual, thorough) = SEEDS;
-    let first = setting("APEXKV_FIRST").unwrap_or(0);
-    let count = setting("APEXKV_SEEDS").unwrap_or(rounds(usual, thorough));
-    for seed in fixed_seed().map_or(first..first + count, |seed| seed..seed + 1) {
-        std::panic::catch_unwind(|| play(seed))
-            .unwrap_or_else(|_| panic!("replay: APEXKV_SEED={seed} cargo test --lib no_return"));
-    }
+    run.world.counts
 }

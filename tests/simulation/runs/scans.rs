@@ -16,9 +16,9 @@ use apexkv::service::replies::reply::Reply;
 use apexkv::service::session::SharedState;
 use apexkv::storage::files::record::Operation;
 use apexkv::storage::fixture;
-use apexkv_kit::rounds;
 
-use crate::simulation::random::{Random, seeds};
+use crate::simulation::random::Random;
+use crate::simulation::runs::counts::Counts;
 
 const KEYS: u64 = 40;
 const PAGES: usize = 200;
@@ -42,22 +42,20 @@ struct Scan {
     has_restarted: bool,
 }
 
-#[test]
-fn a_scan_returns_every_lasting_key_and_repeats_none_unless_a_message_was_lost() {
-    for seed in seeds(rounds(30, 2_000)) {
-        let mut cluster = Cluster::new(seed);
-        let mut scans = <[Scan; 3]>::default();
-        let mut finished = 0;
-        for _ in 0..PAGES {
-            let scan = &mut scans[cluster.random.below(3) as usize];
-            cluster.continue_scan(scan);
-            if scan.cursor == 0 {
-                check_names(std::mem::take(scan));
-                finished += 1;
-            }
+pub(super) fn play(seed: u64) -> Counts {
+    let mut cluster = Cluster::new(seed);
+    let mut scans = <[Scan; 3]>::default();
+    let mut finished = 0;
+    for _ in 0..PAGES {
+        let scan = &mut scans[cluster.random.below(3) as usize];
+        cluster.continue_scan(scan);
+        if scan.cursor == 0 {
+            check_names(std::mem::take(scan));
+            finished += 1;
         }
-        assert!(finished > 0, "no scan ends");
     }
+    assert!(finished > 0, "no scan ends");
+    Counts::default()
 }
 
 fn lasting_keys() -> Vec<String> {

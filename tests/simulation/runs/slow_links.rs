@@ -1,10 +1,10 @@
 //! Schedules with long round trips and the default timeouts. They count the terms until a leader serves.
 
 use apexkv::raft::Settings;
-use apexkv_kit::rounds;
 
 use crate::simulation::plan::{Death, Fault, MILLISECOND, Plan, Release, SECOND, Time};
 use crate::simulation::runs::busy::core;
+use crate::simulation::runs::counts::Counts;
 use crate::simulation::runs::schedules::calm_plan;
 use crate::simulation::world::World;
 use crate::simulation::world::node::number_of;
@@ -13,7 +13,6 @@ const FOREVER: Time = 3_600 * SECOND;
 
 /// Returns a plan for nodes that are up to `round_trip_ms` apart.
 fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan {
-    eprintln!("seed {seed}: {nodes} nodes, round trips of {round_trip_ms} ms");
     let one_way = round_trip_ms * MILLISECOND / 2;
     let plan = calm_plan();
     Plan {
@@ -28,6 +27,7 @@ fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan {
     }
 }
 
+#[derive(Debug)]
 struct Election {
     leader: usize,
     term: u64,
@@ -48,46 +48,45 @@ fn elect(world: &mut World, old_term: u64) -> Election {
         world.run_until(world.now + 5 * MILLISECOND);
     };
     let election = Election { leader, term: core(world, leader).term(), took: world.now - began };
-    eprintln!("{} terms in {} ms", election.term - old_term, election.took / MILLISECOND);
     world.run_until(world.now + 8 * SECOND);
     assert!(core(world, leader).is_leader() && core(world, leader).term() == election.term, "the leader lasts");
     election
 }
 
-#[test]
-fn distant_nodes_are_founded_and_fail_over_in_few_terms() {
-    for seed in 0..rounds(4, 40) {
-        for round_trip_ms in [100, 300, 500, 1_000] {
-            let nodes = if seed % 2 == 0 { 3 } else { 5 };
-            let mut world = World::new(distant_nodes(seed, nodes, round_trip_ms));
-            let first = elect(&mut world, 0);
-            assert!(first.term <= 4);
+pub(super) fn play(seed: u64) -> Counts {
+    fail_over_in_few_terms(seed);
+    elect_by_backoff_alone(seed);
+    Counts::default()
+}
 
-            world.die(first.leader, Death::Kill, Some(4 * SECOND));
-            let second = elect(&mut world, first.term);
-            assert!(second.term <= first.term + 2);
-            assert!(second.took < 8 * round_trip_ms * MILLISECOND);
+fn fail_over_in_few_terms(seed: u64) {
+    for round_trip_ms in [100, 300, 500, 1_000] {
+        let nodes = if seed.is_multiple_of(2) { 3 } else { 5 };
+        let mut world = World::new(distant_nodes(seed, nodes, round_trip_ms));
+        let first = elect(&mut world, 0);
+        assert!(first.term <= 4, "{first:?} with round trips of {round_trip_ms} ms");
 
-            world.inject(Fault::Pause { node: second.leader, time: FOREVER });
-            let third = elect(&mut world, second.term);
-            assert!(third.term <= second.term + 2);
-            assert!(third.took < 15 * round_trip_ms * MILLISECOND);
-            world.check_history();
-        }
+        world.die(first.leader, Death::Kill, Some(4 * SECOND));
+        let second = elect(&mut world, first.term);
+        assert!(second.term <= first.term + 2, "{second:?} with round trips of {round_trip_ms} ms");
+        assert!(second.took < 8 * round_trip_ms * MILLISECOND, "{second:?} with round trips of {round_trip_ms} ms");
+
+        world.inject(Fault::Pause { node: second.leader, time: FOREVER });
+        let third = elect(&mut world, second.term);
+        assert!(third.term <= second.term + 2, "{third:?} with round trips of {round_trip_ms} ms");
+        assert!(third.took < 15 * round_trip_ms * MILLISECOND, "{third:?} with round trips of {round_trip_ms} ms");
+        world.check_history();
     }
 }
 
-#[test]
-fn the_backoff_alone_ends_elections() {
-    for seed in 0..rounds(4, 40) {
-        for round_trip_ms in [200, 500, 1_000] {
-            let mut world = World::new(distant_nodes(seed, 3, round_trip_ms));
-            world.network.is_unmeasured = true;
-            let first = elect(&mut world, 0);
-            assert!(first.term <= 10);
-            world.die(first.leader, Death::Kill, None);
-            assert!(elect(&mut world, first.term).term <= first.term + 10);
-        }
+fn elect_by_backoff_alone(seed: u64) {
+    for round_trip_ms in [200, 500, 1_000] {
+        let mut world = World::new(distant_nodes(seed, 3, round_trip_ms));
+        world.network.is_unmeasured = true;
+        let first = elect(&mut world, 0);
+        assert!(first.term <= 10, "{first:?} with round trips of {round_trip_ms} ms");
+        world.die(first.leader, Death::Kill, None);
+        assert!(elect(&mut world, first.term).term <= first.term + 10);
     }
 }
 

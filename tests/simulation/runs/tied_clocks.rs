@@ -1,38 +1,35 @@
 //! Seeds in which a minority of the wall clocks is wrong, and a node with a right clock is mostly absent, so that no
 //! majority agrees. `world/wall_clocks.rs` and `oracles/time.rs` have the invariants.
 
-use apexkv_kit::rounds;
-
 use crate::simulation::plan::{Death, Fault, MILLISECOND, Plan, Release, SECOND};
-use crate::simulation::random::{Random, seeds};
+use crate::simulation::random::Random;
+use crate::simulation::runs::counts::Counts;
 use crate::simulation::runs::schedules::calm_plan;
 use crate::simulation::world::World;
 
 const FAULTS: usize = 10;
 
-#[test]
-fn without_an_agreed_time_nothing_is_early_and_lateness_is_reported() {
-    for seed in seeds(rounds(8, 300)) {
-        let mut random = Random::new(seed, 1_040);
-        let nodes = *random.pick(&[3, 3, 5]);
-        let mut world = World::new(plan_with_ttls(seed, nodes));
-        for node in 0..nodes / 2 {
-            world.inject(wrong_clock(node, &mut random));
-        }
-        world.run_until(2 * SECOND);
-        let absent = nodes - 1;
-        for _ in 0..FAULTS {
-            if random.per_mille(750) {
-                world.die(absent, Death::Kill, None);
-            } else {
-                world.start(absent);
-            }
-            world.run_until(world.now + random.below(SECOND));
-            endure_fault(&mut world, &mut random);
-        }
-        assert!(world.oracle.operations.iter().any(|operation| operation.committed));
-        world.check_history();
+pub(super) fn play(seed: u64) -> Counts {
+    let mut random = Random::new(seed, 1_040);
+    let nodes = *random.pick(&[3, 3, 5]);
+    let mut world = World::new(plan_with_ttls(seed, nodes));
+    for node in 0..nodes / 2 {
+        world.inject(wrong_clock(node, &mut random));
     }
+    world.run_until(2 * SECOND);
+    let absent = nodes - 1;
+    for _ in 0..FAULTS {
+        if random.per_mille(750) {
+            world.die(absent, Death::Kill, None);
+        } else {
+            world.start(absent);
+        }
+        world.run_until(world.now + random.below(SECOND));
+        endure_fault(&mut world, &mut random);
+    }
+    assert!(world.oracle.operations.iter().any(|operation| operation.committed));
+    world.check_history();
+    world.counts
 }
 
 fn plan_with_ttls(seed: u64, nodes: usize) -> Plan {

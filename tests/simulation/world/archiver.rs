@@ -108,8 +108,13 @@ fn live_keys(model: &Model, index: u64) -> BTreeMap<Vec<u8>, u64> {
 impl World {
     /// Publishes the archiver's position, as the thread `vitals` does.
     pub(super) fn publish_archived(&mut self, node: usize) {
-        let Some(process) = self.members[node].process.as_ref().filter(|_| self.plan.has_archiver) else { return };
-        process.shared.surroundings.update(|surroundings| surroundings.archived = Some(self.archiver.reported));
+        let now = self.instant(node);
+        let Some(process) = self.members[node].process.as_mut().filter(|_| self.plan.has_archiver) else { return };
+        let connected = process.vitals.archivers.slowest_connected([(1, self.archiver.reported)].into_iter(), now);
+        process.shared.surroundings.update(|surroundings| {
+            surroundings.archived = Some(self.archiver.reported);
+            surroundings.connected_archiver = connected;
+        });
     }
 
     /// Lets the archiver take a step after a flush of this node.

@@ -137,9 +137,9 @@ impl World {
 
     pub(super) fn answer_producer(&mut self, slot: Slot, outcome: &Outcome) {
         match outcome {
-            Outcome::Written { .. } => self.backlog.written = slot,
+            Outcome::Written { .. } => self.backlog.written = self.backlog.written.max(slot),
             Outcome::Busy(busy @ Busy { cause: Cause::Disk | Cause::Index | Cause::Majority, .. }) => {
-                self.backlog.refused = slot;
+                self.backlog.refused = self.backlog.refused.max(slot);
                 self.counts.refused_for_index += u64::from(busy.cause == Cause::Index);
                 self.counts.refused_for_headroom += u64::from(busy.contains("--headroom-bytes"));
             }
@@ -158,6 +158,7 @@ impl World {
         // A cache keeps its size when the capacity falls, and its writes may be a group ahead of eviction.
         let cache_bytes = if measured.eviction_rules.is_some() { replica.index_marks.target } else { 0 };
         measured.majority_disk.free < plan.headroom_bytes.unwrap_or(default)
+            || process.vitals.least_stop.is_some_and(|stop| process.store.index_bytes() >= stop)
             || capacities.any(|capacity| process.store.index_bytes() >= capacity.max(cache_bytes + capacity / 100))
     }
 

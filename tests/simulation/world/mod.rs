@@ -8,6 +8,7 @@
 //! | `node`, `process` | a member: its disk, and the lifecycle of its process |
 //! | `raft_host` | the host of a member's real Raft turn |
 //! | `disk_threads` | a member's preparer, hinter and merger |
+//! | `responders` | outcomes that reach their clients late |
 //! | `vitals` | a member's measurements and stats |
 //! | `log_reports` | the stats by which members keep their logs for each other |
 //! | `margins` | how many voters may fail, as each member sees it |
@@ -68,6 +69,7 @@ pub(crate) mod read_leases;
 mod read_only;
 pub(crate) mod repair;
 pub(crate) mod requests;
+mod responders;
 pub(crate) mod sessions;
 pub(crate) mod transfers;
 pub(crate) mod upgrade;
@@ -101,6 +103,7 @@ use crate::simulation::world::leases::LeaseClient;
 use crate::simulation::world::members::Changes;
 use crate::simulation::world::network::{Handshake, Network};
 use crate::simulation::world::node::{NodeProcess, SimulatedNode, bootstrap_cluster, name_of};
+use crate::simulation::world::pipelines::proxied::SimulatedProxy;
 use crate::simulation::world::pipelines::{PipelineEvent, SentBatch};
 use crate::simulation::world::requests::{Frontend, Message, Recipient};
 use crate::simulation::world::sessions::SessionClient;
@@ -120,6 +123,8 @@ pub(crate) enum ProcessEvent {
     AnswerByLease(Box<EarlyRead<u64>>),
     /// A thread that was blocked takes a reply of the Raft thread.
     Answer(Box<Reply<u64>>),
+    /// A responder thread delivers the outcomes of an earlier turn.
+    Respond(Vec<Reply<u64>>),
     /// The scrubber has read a file.
     Scrubbed,
     ExitOnCorruption,
@@ -186,6 +191,7 @@ pub(crate) enum SimEvent {
     SessionClient(usize),
     QueueClient,
     Backlog,
+    Proxy,
     /// A request of one of these clients arrives.
     Request {
         node: usize,
@@ -267,6 +273,8 @@ pub(crate) struct World {
     pub(crate) transfers: Vec<SnapshotTransfer>,
     /// All batches of pipelines, finished ones included.
     pub(crate) sent_batches: Vec<SentBatch>,
+    /// The proxy of the plan; `None` during its turn.
+    pub(crate) proxy: Option<SimulatedProxy>,
     pub(crate) backlog: backlog::Backlog,
     pub(crate) counters: Counters,
     pub(crate) dispatch: Dispatch,
@@ -340,6 +348,7 @@ impl World {
             network: Network::new(plan.nodes),
             transfers: Vec::new(),
             sent_batches: Vec::new(),
+            proxy: None,
             backlog: backlog::Backlog::default(),
             counters: Counters::default(),
             dispatch: Dispatch::default(),
@@ -387,6 +396,9 @@ impl World {
                 member.resize_disk(Some(world.random.between(scarcity.disk_bytes)));
             }
             world.schedule(100_000, SimEvent::Backlog);
+        }
+        if let Some(plan) = world.plan.proxy {
+            world.connect_proxy(plan);
         }
         if world.plan.changes {
             world.schedule(0, SimEvent::Members);
@@ -485,6 +497,7 @@ impl World {
             SimEvent::Read { client, epoch } => self.read_now(client, epoch),
             SimEvent::LeaseClient => self.lease_turn(),
             SimEvent::Backlog => self.backlog_turn(),
+            SimEvent::Proxy => self.proxy_turn(),
             SimEvent::QueueClient => self.queue_turn(),
             SimEvent::SessionClient(number) => self.session_turn(number),
             SimEvent::Request { node, request } => self.request_arrives(node, request.0, request.1),
@@ -516,6 +529,7 @@ impl World {
             ProcessEvent::EnqueueRead(read) => self.enqueue_read(node, *read),
             ProcessEvent::AnswerByLease(read) => self.answer_by_lease(node, read.client, read.slot),
             ProcessEvent::Answer(reply) => self.take_reply(node, *reply),
+            ProcessEvent::Respond(outcomes) => self.deliver_outcomes(node, outcomes),
             ProcessEvent::ExitOnCorruption => self.die(node, Death::Kill, Some(repair::DOWN)),
             ProcessEvent::AskPeers => self.ask_all(node),
             ProcessEvent::FlushWatermarks => self.flush_watermarks(node),

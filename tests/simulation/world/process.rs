@@ -325,9 +325,7 @@ impl World {
         }
         self.begin_job(node);
         self.begin_preparing(node);
-        for reply in replies {
-            self.answer(node, reply);
-        }
+        self.send_outcomes(node, replies);
         if ask_peers {
             let time = self.random.spread(REQUEST_TIME);
             self.schedule_on(node, self.now + time, ProcessEvent::AskPeers);

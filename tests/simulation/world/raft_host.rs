@@ -186,6 +186,10 @@ impl RaftHost<u64> for Host<'_> {
         self.note_leadership(replica);
         match step {
             TurnStep::HandledEvent | TurnStep::Ticked => self.world.note_shortened_history(replica),
+            TurnStep::ServingPublished => {
+                let level = self.process().read_queue.level();
+                assert_eq!(level, replica.level(), "{} publishes whether it serves before its level", self.node);
+            }
             TurnStep::Published => self.check_published(replica),
             TurnStep::Quiesced => {
                 let traffic = &self.process().traffic;

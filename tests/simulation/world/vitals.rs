@@ -9,13 +9,18 @@ use apexkv::admin::margin::LeaderProgress;
 use apexkv::raft::NodeId;
 use apexkv::replica::headroom::DiskSpace;
 use apexkv::replica::resources::{ClusterResources, DiskRoom, VoterResources};
+use apexkv::replica::surroundings::Surroundings;
+use apexkv::service::cluster::archivers::ArchiverActivity;
 use apexkv::service::cluster::drain::DrainPhase;
 
-use crate::simulation::plan::{MILLISECOND, Time};
+use crate::simulation::plan::{MILLISECOND, SECOND, Time};
+use crate::simulation::random::Random;
 use crate::simulation::world::node::number_of;
 use crate::simulation::world::{ProcessEvent, World};
 
 const INTERVAL: (Time, Time) = (10 * MILLISECOND, 200 * MILLISECOND);
+/// A voter's stop of the index counts for this long after its report.
+const STOP_TIME: Duration = Duration::from_secs(5);
 
 /// The part of a node's stats on which decisions depend.
 #[derive(Clone)]
@@ -31,6 +36,9 @@ pub(super) struct Stats {
 pub(super) struct NodeVitals {
     pub(super) heard: BTreeMap<NodeId, Stats>,
     disk_room: DiskRoom,
+    pub(super) archivers: ArchiverActivity,
+    /// For the oracle: the least stop of the index that a voter has reported.
+    pub(super) least_stop: Option<u64>,
     pub(super) own_health: Option<AgedStats>,
     pub(super) leader_progress: LeaderProgress,
 }
@@ -47,10 +55,11 @@ impl World {
         self.send_stats(node, resources);
         if self.plan.scarcity.is_some() || self.plan.freezes_faults {
             self.publish_resources(node, resources);
+            self.count_surroundings(node);
         }
     }
 
-    fn measure(&mut self, node: usize) -> VoterResources {
+    fn measure_memory(&mut self, node: usize) {
         let member = &mut self.members[node];
         if let Some(capacities) = self.plan.scarcity.and_then(|scarcity| scarcity.index_bytes)
             && self.now < self.plan.time
@@ -58,11 +67,32 @@ impl World {
         {
             member.index_capacity = Some(self.random.between(capacities));
         }
+        // While faults last, the clients of each node take much of its memory in some seconds.
+        let mut second = Random::new(self.plan.seed, 2_000 + self.now / SECOND * 100 + node as u64);
+        let is_crowded = self.now < self.plan.time && second.per_mille(150);
+        let stop_percent = if is_crowded { second.between((10, 100)) } else { 150 };
+        let process = member.running();
+        process.shared.surroundings.update(|surroundings| match member.index_capacity {
+            Some(capacity) => {
+                surroundings.bound_own_index(process.store.index_bytes(), capacity, capacity * stop_percent / 100);
+            }
+            None => {
+                surroundings.own_index_capacity = None;
+                surroundings.own_index_stop = None;
+            }
+        });
+    }
+
+    fn measure(&mut self, node: usize) -> VoterResources {
+        self.measure_memory(node);
+        let member = &self.members[node];
+        let measured = member.running().shared.surroundings.latest();
         let (free, size) = member.disk.free_bytes_and_size();
         VoterResources {
             disk: DiskSpace::measured(free, member.disk_bytes.unwrap_or(size)),
             file_bytes: member.running().position.latest().disk_bytes,
-            index_capacity: member.index_capacity,
+            index_capacity: measured.own_index_capacity,
+            index_stop: measured.own_index_stop,
             ..VoterResources::default()
         }
     }
@@ -98,10 +128,41 @@ impl World {
         process.vitals.disk_room.sample(&cluster);
         process.shared.surroundings.update(|surroundings| {
             surroundings.own_disk = own.disk;
-            surroundings.own_index_capacity = own.index_capacity;
-            surroundings.majority_disk = cluster.majority_disk();
-            surroundings.peers_index_capacity = cluster.peers_index_capacity();
-            surroundings.disk_room = process.vitals.disk_room.bytes();
+            surroundings.take_reports(&cluster, &process.vitals.disk_room);
         });
+        let recent = cluster.peers.iter().filter(|peer| peer.age < STOP_TIME);
+        process.vitals.least_stop = recent.chain([&own]).filter_map(|voter| voter.index_stop).min();
+    }
+
+    /// Counts the fields of a node's surroundings that differ from their defaults. A thorough run must cover them all.
+    fn count_surroundings(&mut self, node: usize) {
+        let Surroundings {
+            own_disk,
+            majority_disk,
+            disk_room,
+            own_index_capacity,
+            peers_index_capacity,
+            own_index_stop,
+            peers_index_stop,
+            eviction_rules,
+            compact_revision,
+            archived,
+            connected_archiver,
+        } = self.members[node].running().shared.surroundings.latest();
+        for (field, is_set) in [
+            ("own_disk", own_disk != DiskSpace::UNKNOWN),
+            ("majority_disk", majority_disk != DiskSpace::UNKNOWN),
+            ("disk_room", disk_room.is_some()),
+            ("own_index_capacity", own_index_capacity.is_some()),
+            ("peers_index_capacity", peers_index_capacity.is_some()),
+            ("own_index_stop", own_index_stop.is_some()),
+            ("peers_index_stop", peers_index_stop.is_some()),
+            ("eviction_rules", eviction_rules.is_some()),
+            ("compact_revision", compact_revision > 0),
+            ("archived", archived.is_some()),
+            ("connected_archiver", connected_archiver.is_some()),
+        ] {
+            *self.counts.surroundings.entry(field).or_default() += u64::from(is_set);
+        }
     }
 }

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use apexkv::tools::proxy::resumable::{Close, Resumable};
 use apexkv_client::protocol::Status;
 
-use super::Incident;
 use crate::simulation::oracles::pipelines::{OwnKeys, PipelineCommand};
 use crate::simulation::world::World;
 use crate::simulation::world::pipelines::commands::draw;
@@ -33,7 +32,6 @@ pub(super) struct Application {
     unwritten: Vec<u8>,
     /// The latest term whose leader has got a command.
     pub(super) last_term: u64,
-    pub(super) incidents: Vec<Incident>,
 }
 
 pub(super) fn encode_reply(status: Status, bytes: &[u8]) -> Vec<u8> {
@@ -43,7 +41,7 @@ pub(super) fn encode_reply(status: Status, bytes: &[u8]) -> Vec<u8> {
 impl Application {
     pub(super) fn new(world: &mut World) -> Application {
         let keys = OwnKeys::new(world.random.number());
-        Application { keys, sent: Vec::new(), answered: 0, unwritten: Vec::new(), last_term: 0, incidents: Vec::new() }
+        Application { keys, sent: Vec::new(), answered: 0, unwritten: Vec::new(), last_term: 0 }
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -70,7 +68,7 @@ impl Application {
         proxy.input.tail().extend(self.unwritten.drain(..count));
     }
 
-    pub(super) fn read(&mut self, world: &World, proxy: &mut Resumable) {
+    pub(super) fn read(&mut self, world: &mut World, proxy: &mut Resumable) {
         while let [status, length, rest @ ..] = proxy.released() {
             let length = usize::from(*length);
             self.check_reply(world, Status::from_byte(*status), &rest[..length]);
@@ -81,7 +79,7 @@ impl Application {
         }
     }
 
-    fn check_reply(&mut self, world: &World, status: Status, bytes: &[u8]) {
+    fn check_reply(&mut self, world: &mut World, status: Status, bytes: &[u8]) {
         let SentCommand { command, terms, batches, found_in, .. } = &self.sent[self.answered];
         self.answered += 1;
         if status == Status::Ok {
@@ -91,9 +89,9 @@ impl Application {
             let has_cause = made.any(|reply| matches!(reply.status, Status::Busy | Status::Unknown));
             assert!(status == Status::Busy && has_cause, "{command:?} is told {status:?} after the terms {terms:?}");
         }
-        self.incidents.push(Incident::Reply);
-        self.incidents.extend((found_in.len() >= 2).then_some(Incident::TwoFailovers));
-        self.incidents.extend((terms.len() >= 4).then_some(Incident::FourthLeader));
+        world.counts.proxy_replies += 1;
+        world.counts.proxy_two_failovers += u64::from(found_in.len() >= 2);
+        world.counts.proxy_fourth_leaders += u64::from(terms.len() >= 4);
     }
 
     pub(super) fn check_close(&self, world: &World, close: &Close) {

@@ -18,10 +18,11 @@ use apexkv::storage::compaction::applied_entries::AppliedEntries;
 use apexkv::storage::files::membership::LEVEL_MAX;
 use apexkv::storage::files::origin;
 use apexkv_client::protocol::Status;
+use crossbeam_channel::TryRecvError;
 
+use super::ProxyFaults;
 use super::application::{Application, REQUEST_BYTES, encode_reply};
 use super::link::Link;
-use super::{Incident, ProxyFaults};
 use crate::simulation::plan::MILLISECOND;
 use crate::simulation::world::World;
 use crate::simulation::world::pipelines::commands::request_of;
@@ -39,13 +40,17 @@ pub(super) struct NodeSearch {
 impl NodeSearch {
     pub(super) fn turn(&mut self, world: &mut World, node: usize) {
         if let Some((mut part, answer)) = self.reading.take() {
-            let Ok(pinned) = answer.try_recv() else {
+            let pinned = answer.try_recv();
+            if matches!(pinned, Err(TryRecvError::Empty)) {
                 self.reading = Some((part, answer));
                 return;
-            };
+            }
+            let may_be_unreadable = world.members[node].is_corrupt() || world.failing.contains(&node);
             part.search(&world.members[node].running().shared, |visit| {
-                pinned.ok_or(SearchError::Gap)?.read(visit).expect("the disk is intact");
-                Ok(())
+                let entries = pinned.map_err(|_| SearchError::Unavailable)?.ok_or(SearchError::Gap)?;
+                let read = entries.read(visit);
+                assert!(read.is_ok() || may_be_unreadable, "{node} cannot read its log: {read:?}");
+                read.map_err(|_| SearchError::Unavailable)
             });
             self.queries.end_part(part);
         }
@@ -232,10 +237,16 @@ impl Turn<'_, '_> {
         match self.around.search.queries.take_result(attachment.first_id.source) {
             None => return Ok(None),
             Some(Ok(found)) => attachment.note_found(found),
-            Some(Err(_)) => {
-                assert!(attachment.floor < Some(self.around.search.commit_at_start), "a gap without a restart");
+            Some(Err(SearchError::Gap)) if self.is_current() => {
+                let world = &*self.around.world;
+                let log = &world.members[self.link.node].running().replica().log;
+                let beyond_memory = log.last().index.saturating_sub(log.sizing.retained_entries_max());
+                let forgotten = self.around.search.commit_at_start.max(log.first() - 1).max(beyond_memory);
+                let retains_all = world.plan.limits.retain_log_bytes == u64::MAX;
+                assert!(attachment.floor < Some(forgotten) || !retains_all, "a gap in a log that reaches the floor");
                 return Err(GAP);
             }
+            Some(Err(_)) => return Err(Exit::Detach),
         }
         Ok(Some(Stage::Answering))
     }
@@ -252,7 +263,7 @@ impl Turn<'_, '_> {
     fn take_input(&mut self, session: &mut Session) -> NextStage {
         let Some((kind, payload)) = self.receive()? else { return Ok(None) };
         if kind == FrameKind::Batch && self.link.is_abandoned {
-            self.around.application.incidents.push(Incident::LateOriginal);
+            self.around.world.counts.proxy_late_batches += 1;
         }
         session.input.extend(payload);
         session.attachment.note_confirmed();
@@ -319,7 +330,8 @@ impl Turn<'_, '_> {
     fn answer_from_log(&mut self, session: &mut Session, request: &Request<'_>) -> NextStage {
         let Surroundings { world, application, .. } = &mut self.around;
         let fate = session.attachment.take_fate();
-        application.incidents.push(if fate.is_some() { Incident::ReplyFromLog } else { Incident::RefusalBeforeWrite });
+        world.counts.proxy_replies_from_log += u64::from(fate.is_some());
+        world.counts.proxy_refusals_before_writes += u64::from(fate.is_none());
         let sent = &mut application.sent[session.round[0] as usize];
         if sent.batches.iter().all(|batch| world.sent_batches[*batch].term < self.link.term) {
             sent.found_in.insert(self.link.term);
@@ -349,7 +361,7 @@ impl Turn<'_, '_> {
             self.reply(session, reply.status, &reply.bytes);
         }
         let has_status = |status| replies.iter().any(|reply| reply.status == status);
-        self.around.application.incidents.extend(has_status(Status::Unknown).then_some(Incident::UndecidedWrite));
+        self.around.world.counts.proxy_undecided_writes += u64::from(has_status(Status::Unknown));
         if must_withhold(has_status, || self.is_current()) || (replies.is_empty() && session.was_cut) {
             return Err(Exit::Detach);
         }

@@ -22,15 +22,17 @@ use std::time::Duration;
 use apexkv::connection::attachment::frames::{OPENING, Report, Service};
 use apexkv::dispatch::node::NodeContext;
 use apexkv::executor::fixture::time;
+use apexkv::storage::files::feature::Feature;
 use apexkv::tools::proxy::resumable::{Close, Resumable};
 use apexkv::tools::proxy::view::{ClusterView, NodeAddress, Target};
 
 use self::application::Application;
 use self::attachment::{AttachmentThread, NodeSearch};
 use self::link::Link;
-use crate::simulation::plan::{MILLISECOND, SECOND, Time};
-use crate::simulation::world::World;
+use crate::simulation::plan::{MILLISECOND, ProxyPlan, SECOND, Time};
+use crate::simulation::random::Random;
 use crate::simulation::world::node::number_of;
+use crate::simulation::world::{SimEvent, World};
 
 const CLUSTER: u128 = 1;
 const CONNECTIONS: usize = 3;
@@ -49,24 +51,16 @@ pub(crate) struct ProxyFaults {
     pub(crate) timeout_ms: u32,
 }
 
-/// What has happened to the connections.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Incident {
-    Reply,
-    ReplyFromLog,
-    /// The leaders of two later terms have found the same reply.
-    TwoFailovers,
-    /// A fourth leader has got the same command.
-    FourthLeader,
-    /// The log names a write after a refused one.
-    RefusalBeforeWrite,
-    /// A batch has arrived after the proxy had left its attachment.
-    LateOriginal,
-    /// A leader has left an attachment whose write may still commit.
-    UndecidedWrite,
-    /// A report of a deposed leader has arrived after one of its successor.
-    LateReport,
-    Close,
+impl ProxyFaults {
+    pub(crate) fn draw(random: &mut Random) -> ProxyFaults {
+        ProxyFaults {
+            breaks: random.between((5, 100)),
+            late_reports: random.below(600),
+            refusals: random.below(400),
+            loses_replies: false,
+            timeout_ms: *random.pick(&[40, 100, 5_000]),
+        }
+    }
 }
 
 struct Connection {
@@ -87,6 +81,7 @@ struct ServingProcess {
 
 pub(crate) struct SimulatedProxy {
     pub(crate) faults: ProxyFaults,
+    pause: (Time, Time),
     view: ClusterView,
     connections: Vec<Connection>,
     processes: Vec<ServingProcess>,
@@ -94,7 +89,6 @@ pub(crate) struct SimulatedProxy {
     reports: Vec<(Time, usize, Report)>,
     /// Attachments need a node, but their decisions do not read it.
     context: Arc<NodeContext>,
-    incidents: Vec<Incident>,
 }
 
 impl Connection {
@@ -137,15 +131,15 @@ impl Connection {
 }
 
 impl SimulatedProxy {
-    pub(crate) fn new(world: &mut World, faults: ProxyFaults) -> SimulatedProxy {
+    fn new(world: &mut World, ProxyPlan { pause, faults }: ProxyPlan) -> SimulatedProxy {
         SimulatedProxy {
             faults,
+            pause,
             view: ClusterView::new(time(0)),
             connections: (0..CONNECTIONS).map(|_| Connection::new(world)).collect(),
-            processes: world.members.iter().map(|_| ServingProcess::default()).collect(),
+            processes: Vec::new(),
             reports: Vec::new(),
             context: NodeContext::without_log(Arc::default(), 1 << 30),
-            incidents: Vec::new(),
         }
     }
 
@@ -158,14 +152,9 @@ impl SimulatedProxy {
         self.connections.iter().map(|connection| connection.application.last_term).max().unwrap_or(0)
     }
 
-    pub(crate) fn into_incidents(self) -> Vec<Incident> {
-        self.incidents
-    }
-
-    /// Lets a moment pass, and gives each thread a turn.
-    pub(crate) fn step(&mut self, world: &mut World) {
-        let pause = world.random.between((50, 2 * MILLISECOND));
-        world.run_until(world.now + pause);
+    /// Gives each thread a turn.
+    fn turn(&mut self, world: &mut World) {
+        self.processes.resize_with(world.members.len(), ServingProcess::default);
         for node in 0..self.processes.len() {
             if world.members[node].process.is_some() && world.is_awake(node) {
                 self.serve(world, node);
@@ -189,10 +178,9 @@ impl SimulatedProxy {
             application.write(world, state);
             let turn = connection.turn(world, &self.view, self.faults);
             connection.application.read(world, &mut connection.state);
-            self.incidents.append(&mut connection.application.incidents);
             if let Err(close) = turn {
                 connection.application.check_close(world, &close);
-                self.incidents.push(Incident::Close);
+                world.counts.proxy_closes += 1;
                 *connection = Connection::new(world);
             }
         }
@@ -211,7 +199,8 @@ impl SimulatedProxy {
         let process = world.members[node].running();
         let (service, term) = match process.read_queue.serving() {
             0 => (Service::None, process.replica().node().term()),
-            term => (Service::Attachments, term),
+            term if Feature::Origins.is_available_at(process.read_queue.level()) => (Service::Attachments, term),
+            term => (Service::Plain, term),
         };
         if own.reported == Some((service, term)) && world.now < own.report_at {
             return;
@@ -234,11 +223,11 @@ impl SimulatedProxy {
         }
     }
 
-    fn learn(&mut self, world: &World) {
+    fn learn(&mut self, world: &mut World) {
         let now = time(0) + Duration::from_micros(world.now);
         for (_, node, report) in self.reports.extract_if(.., |(at, ..)| *at <= world.now) {
             if report.service == Service::Attachments && report.term < self.view.route.term {
-                self.incidents.push(Incident::LateReport);
+                world.counts.proxy_late_reports += 1;
             }
             let address = NodeAddress { name: node.to_string(), resolved: ([127, 0, 0, 1], node as u16).into() };
             self.view.learn(&report, &address, true, now);
@@ -248,6 +237,19 @@ impl SimulatedProxy {
 }
 
 impl World {
+    pub(crate) fn connect_proxy(&mut self, plan: ProxyPlan) {
+        self.proxy = Some(SimulatedProxy::new(self, plan));
+        self.schedule(self.now, SimEvent::Proxy);
+    }
+
+    pub(crate) fn proxy_turn(&mut self) {
+        let mut proxy = self.proxy.take().expect("turns do not nest");
+        proxy.turn(self);
+        let pause = self.random.between(proxy.pause);
+        self.schedule(self.now + pause, SimEvent::Proxy);
+        self.proxy = Some(proxy);
+    }
+
     /// Whether the threads of a node's clients can run.
     fn is_awake(&self, node: usize) -> bool {
         self.members[node].paused_until <= self.now && !self.is_partial(node)
