@@ -4,16 +4,15 @@ CARGO ?= cargo
 PREFIX ?= /usr/local
 # Flags for the programs behind the targets, for example: make chaos ARGS="--duration 30s --writers 4"
 ARGS ?=
-# How many schedules `make sim` runs, and the first seed; each has its own number, so that another FIRST is another run.
-SEEDS ?= 100000
-FIRST ?= 0
 BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
 # The programs for this machine. NEW=DIR names ready ones.
 NATIVE_BIN = $(or $(NEW),$(BIN))
 LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
 # The commit of the last release.
-RELEASED := f25cc637
+RELEASED := 8fc4a52b
+# The last release that cannot resume proxied connections, and whose files do not grow with the store.
+RELEASE_0_4 := f25cc637
 # The last releases that support only feature levels 3, 2 and 1.
 LEVEL_3_RELEASE := 475e0c25
 LEVEL_2_RELEASE := 0bb8fa36
@@ -53,7 +52,7 @@ help-all:
 	@echo 'Test:'
 	@echo '  check              format, lints and all tests; with STRICT=1 warnings are errors, as in CI'
 	@echo '  test               run all tests; ONLY=word runs those with this word in their name, IN=lib|cluster|... builds only that target;'
-	@echo '                     with INCREMENTAL=1 the first build is slower, and a build after an edit much quicker'
+	@echo '                     ONLY builds incrementally and without optimisation; INCREMENTAL=1 incrementally and with it'
 	@echo '  lint               only the format and the lints'
 	@echo '  lint-js            lint the JavaScript of the status page; downloads Biome from conda-forge'
 	@echo '  audit              check the dependencies for security advisories; needs the network'
@@ -62,7 +61,7 @@ help-all:
 	@echo '  sanitize           the tests of C and unsafe code under AddressSanitizer, with SCRIPTS=1000 generated Lua scripts'
 	@echo '  sanitize-quick     a sample of those tests under valgrind, without another build'
 	@echo '  root-test          the tests that need root'
-	@echo '  upgrade-test       build the releases 0.1.0 to 0.4.0; from each, upgrade a loaded cluster node by node, and back'
+	@echo '  upgrade-test       build the releases 0.1.0 to 0.5.0; from each, upgrade a loaded cluster node by node, and back'
 	@echo '  manual-test        run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo '  browser-test       check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo '  fulldisk           fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
@@ -82,11 +81,8 @@ help-all:
 	@echo '  faults             break a cluster of its own in every way for 30 s, then check the history; report in target/faults.html'
 	@echo '  healing-test       break 3 and 5 nodes whose disks stay 60 % full: as root, or where user namespaces are allowed'
 	@echo '  failover           kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
-	@echo '  sim                simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
-	@echo '                     with CHANGES=1 machines also come, go and are replaced'
-	@echo '                     with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
-	@echo '                     with LARGE=1 entries are applied in tiny parts, with SCARCE=1 disks and the index are small'
-	@echo '                     KIND=no_absence, no_margin, images, returns, proxied, clones, tied_clocks or scans: see docs/contributing/testing.md'
+	@echo '  sim                simulate clusters with faults: KIND=all MINUTES=5 tries every kind of seeds, from a random seed on;'
+	@echo '                     KIND=name FIRST=0 SEEDS=100000 tries these seeds of one kind; see docs/contributing/testing.md'
 	@echo '  model              visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo '  fuzz               fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), with AddressSanitizer; TARGET=all takes one after another'
 	@echo '  bugbank            inject known bugs and show which test catches each'
@@ -164,15 +160,13 @@ build-guided: python $(if $(NEW),,bench-build)
 python:
 	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.9 or later' >&2; exit 1; }
 
-# A first build of the tests is much quicker without the means for a quick second one. INCREMENTAL=1 keeps those.
-ifneq ($(INCREMENTAL),1)
-TESTING := test lint doc bless fulldisk root-test upgrade-test sanitize-quick troubleshooting-test
+# A first build of the tests is much quicker without the means for a quick second one. tests/builds.py has the incremental builds.
+TESTING := test sim lint doc bless fulldisk root-test upgrade-test sanitize-quick troubleshooting-test
 TESTING += differential-build differential redis-differential etcd-differential record
-$(TESTING): export CARGO_INCREMENTAL ?= 0
+$(TESTING): export CARGO_INCREMENTAL ?= $(if $(filter 1,$(INCREMENTAL)),1,0)
 $(TESTING): export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 2
 $(TESTING): export CARGO_PROFILE_DEV_DEBUG ?= false
 $(TESTING): export RUSTC_WORKSPACE_WRAPPER ?= $(CURDIR)/tests/quick-rustc
-endif
 
 test: cargo python
 	@CARGO='$(CARGO)' python3 -B tests/runner.py $(IN) $(ONLY:%=--only %)
@@ -229,7 +223,8 @@ UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/r
 	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade -- upgraded $(3) --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	$(call UPGRADE,$(RELEASED),4,proxy:: large::)
+	$(call UPGRADE,$(RELEASED),4,mixed_proxies::)
+	$(call UPGRADE,$(RELEASE_0_4),4,proxy:: large::)
 	$(call UPGRADE,$(LEVEL_3_RELEASE),3)
 	$(call UPGRADE,$(LEVEL_2_RELEASE),2)
 	$(call UPGRADE,$(LEVEL_1_RELEASE),1)
@@ -239,9 +234,8 @@ bless: cargo
 	APEXKV_BLESS=1 $(CARGO) test --lib --test fuzz valid_inputs
 
 sim: KIND = $(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,$(if $(SCARCE),no_shortage,no_seed)))))
-sim: cargo
-	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
-	$(if $(filter no_%,$(KIND)),swarm,runs)::$(KIND) -- --nocapture
+sim: cargo python
+	@CARGO='$(CARGO)' python3 -B tests/simulate.py '$(KIND)' $(FIRST:%=--first %) $(SEEDS:%=--seeds %) $(MINUTES:%=--minutes %)
 
 cluster: $(if $(NEW),,build)
 	@$(NATIVE_BIN)/apexkv-chaos cluster $(ARGS)
@@ -429,9 +423,9 @@ fulldisk: cargo
 	@APEXKV_SMALL_DISKS=mounted unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
 	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
 
-# It uses the programs that `make proof` has built anyway, or those in NEW=DIR.
+# It uses the programs that `make proof` has built anyway, or those in NEW=DIR. In a debug build, every second node has responders.
 healing-test: $(if $(NEW),,differential-build)
-	@for nodes in 3 5; do unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
+	@for nodes in 3 5; do APEXKV_TEST_RESPONDERS=1 unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
 	$(or $(NEW),$(BUILD)/debug)/apexkv-chaos run --small-disks --nodes $$nodes --faults all --rate 200 --duration 1m \
 	--scratch-in $(SCRATCH) $(SEED:%=--seed %) $(ARGS) || exit 1; done
 

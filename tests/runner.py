@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import re
 import signal
@@ -15,11 +14,10 @@ import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parent.parent
-CARGO = os.environ.get("CARGO", "cargo")
+from builds import OPTIMISED, QUICK, ROOT, WHOLE, Build, Suite
+
 # How many programs run at a time, and how many tests in each. Most tests wait, but a node that is starved looks like a dead one.
 PROGRAMS_AT_ONCE = 2
 THREADS = 3
@@ -27,12 +25,8 @@ THREADS_OF = {"apexkv cluster": 8, "apexkv client_port": 5, "client command_line
 # The clusters take longest, so they begin. The programs that only compute come last, and keep all cores busy to the end.
 FIRST = ["apexkv cluster", "apexkv client_port"]
 LAST = ["apexkv lib", "apexkv fuzz", "apexkv raft", "apexkv model"]
-
-
-class Suite(NamedTuple):
-    name: str
-    command: list[str]
-    folder: Path
+# These tests measure stacks or memory, or search for long. The pattern sees the name of the suite, and then the name of the test.
+NEEDS_OPTIMISATION = re.compile(r"^apexkv (memory|client_idle|model) |stack|simulation::runs::kinds::")
 
 
 class Outcome(NamedTuple):
@@ -42,38 +36,34 @@ class Outcome(NamedTuple):
     seconds: float
 
 
-def build(targets: list[str]) -> list[Suite]:
-    """Returns a suite for each test program of these targets. Exits if they do not compile."""
-    command = [CARGO, "test", "--workspace", "--no-run", "--message-format", "json-render-diagnostics", *targets]
-    built = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
-    if built.returncode != 0:
-        sys.exit(built.returncode)
-    suites = []
-    for line in built.stdout.splitlines():
-        message = json.loads(line)
-        if message["reason"] != "compiler-artifact" or not message["profile"]["test"]:
-            continue
-        folder = Path(message["manifest_path"]).parent
-        package = "apexkv" if folder == ROOT else folder.name
-        target = message["target"]
-        name = "lib" if target["kind"] == ["lib"] else target["name"]
-        suites.append(Suite(f"{package} {name}", [message["executable"]], folder))
-    return suites
-
-
-def choose(targets: list[str]) -> list[Suite]:
+def choose(build: Build, targets: list[str]) -> list[Suite]:
     """Builds the targets, or all without any, and returns their suites in the order in which they should start."""
     flags = [f"--{name}" if name in ("lib", "bins") else f"--test={name}" for name in targets if name != "doc"]
     if "cluster" in targets:
         # These tests run the client, which `cargo test` builds only with a test of its own package.
-        built = subprocess.run([CARGO, "build", "--workspace", "--bins", "--test=cluster"], cwd=ROOT)
+        built = subprocess.run([*build.cargo("build"), "--bins", "--test=cluster"], cwd=ROOT)
         if built.returncode != 0:
             sys.exit(built.returncode)
-    suites = build(flags) if flags or not targets else []
+    suites = build.suites(flags) if flags or not targets else []
     if "doc" in targets or not targets:
-        suites.append(Suite("doc", [CARGO, "test", "--workspace", "--doc", "--"], ROOT))
+        suites.append(Suite("doc", [*build.cargo("test"), "--doc", "--"], ROOT))
     order = [*FIRST, "others", *LAST]
     return sorted(suites, key=lambda suite: order.index(suite.name if suite.name in order else "others"))
+
+
+def choose_for(targets: list[str], only: list[str]) -> list[Suite]:
+    """Returns the suites of the quickest build in which the tests with these words can run."""
+    if os.environ.get("INCREMENTAL") == "1":
+        return choose(OPTIMISED, targets)
+    if not only:
+        return choose(WHOLE, targets)
+    suites = choose(QUICK, targets)
+    names = (f"{suite.name} {test}" for suite in suites if suite.name != "doc" for test in suite.tests(only))
+    demanding = next((name for name in names if NEEDS_OPTIMISATION.search(name)), None)
+    if demanding is None:
+        return suites
+    print(f"{demanding} needs an optimised build; INCREMENTAL=1 chooses that build at once.", flush=True)
+    return choose(OPTIMISED, targets)
 
 
 def run(suite: Suite, only: list[str]) -> Outcome:
@@ -112,7 +102,7 @@ def main() -> None:
     options = parser.parse_args()
     # Ctrl-C reaches the whole process group, so the tests and their servers end too.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    suites = choose(options.targets)
+    suites = choose_for(options.targets, options.only)
     print("Running the tests; each program reports when it ends.", flush=True)
     began = time.monotonic()
     passed = 0
