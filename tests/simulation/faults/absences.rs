@@ -226,6 +226,6 @@ fn start(world: &mut World, nodes: &[usize]) {
     }
 }
 
-fn mask_of(nodes: &[usize]) -> u64 {
+pub(crate) fn mask_of(nodes: &[usize]) -> u64 {
     nodes.iter().fold(0, |mask, node| mask | 1 << node)
 }

@@ -1,36 +1,97 @@
-//! A backlog fills the disks or the index of a healthy cluster. A consumer must be able to delete all of it, and then
-//! the producer must be accepted again, although nobody adds space.
+//! A backlog fills the disks or the index. While a majority runs that can hold the backlog, a consumer must be able to
+//! delete all of it in any order. Then the producer must be accepted again, although nobody adds space.
 
-use crate::simulation::plan::{SECOND, ScarcityPlan};
+use crate::simulation::faults::absences::mask_of;
+use crate::simulation::plan::{Death, MILLISECOND, SECOND, ScarcityPlan};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
 
-/// All nodes must be intact, and have ample space.
-pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan) {
+/// The nodes outside the mask `isolated` must be intact, and have ample space.
+pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u64) {
     consume_all(world);
-    wait_for(world, "does not agree before its backlog", |world| agree(world, 0));
-    for member in &mut world.members {
-        let store = &member.running().store;
-        let (live_bytes, index_bytes) = (store.live_bytes(), store.index_bytes());
-        member.resize_disk(Some((plan.disk_bytes.1 + live_bytes).max(member.disk.used_bytes() - member.fixed_bytes)));
-        member.index_capacity = plan.index_bytes.map(|(_, largest)| index_bytes + largest);
+    wait_for(world, "does not agree before its backlog", |world| agree(world, isolated));
+    let mut running: Vec<usize> = (0..world.plan.nodes).filter(|node| isolated >> node & 1 == 0).collect();
+    let first = world.random.below(running.len() as u64) as usize;
+    running.rotate_left(first);
+    shrink_disks(world, plan, &running);
+    expect_producer(world);
+    let spare = running.len() - world.plan.majority();
+    let dies_early = world.random.per_mille(600);
+    if dies_early {
+        wait_for(world, "does not agree on small disks", |world| agree(world, isolated));
+    } else {
+        fill(world);
+        // The survivors must be able to hold the data.
+        running.sort_by_key(|node| (world.members[*node].running().store.applied(), world.members[*node].disk_bytes));
     }
+    let (dead, survivors) = running.split_at(spare);
+    for node in dead {
+        world.die(*node, Death::Kill, None);
+    }
+    if dies_early {
+        fill(world);
+    }
+    drain(world, survivors);
     expect_producer(world);
-    world.backlog.mode = BacklogMode::Producing;
-    wait_for(world, "never refuses its producer", |world| world.backlog.refused > world.backlog.written + 20);
-    consume_all(world);
-    expect_producer(world);
+    wait_for(world, "does not agree on drained disks", |world| agree(world, isolated | mask_of(dead)));
     world.counts.backlogs_drained += 1;
-    for node in 0..world.members.len() {
+    for node in running {
         world.unfill_disk(node);
+        world.start(node);
     }
-    wait_for(world, "does not agree after its backlog", |world| agree(world, 0));
+    wait_for(world, "does not agree after its backlog", |world| agree(world, isolated));
+}
+
+/// In half of the seeds, the disks differ.
+fn shrink_disks(world: &mut World, plan: ScarcityPlan, nodes: &[usize]) {
+    let spread = world.random.below(2) * plan.disk_bytes.1 / 2;
+    for node in nodes {
+        let member = &mut world.members[*node];
+        let store = &member.running().store;
+        let bytes = plan.disk_bytes.1 + store.live_bytes() + world.random.below(spread);
+        member.index_capacity = plan.index_bytes.map(|(_, largest)| store.index_bytes() + largest);
+        member.resize_disk(Some(bytes.max(member.disk.used_bytes() - member.fixed_bytes)));
+    }
+    // Every node measures its disk, and reports.
+    world.run_until(world.now + SECOND);
+}
+
+fn fill(world: &mut World) {
+    let is_batched = world.random.per_mille(250);
+    world.counts.batched_backlogs += u64::from(is_batched);
+    world.backlog.mode = if is_batched { BacklogMode::Batching } else { BacklogMode::Producing };
+    if is_batched {
+        world.oracle.state_check_every = 5_000;
+    }
+    // The producer also takes the space that cleaning frees.
+    for _ in 0..2 {
+        let sent = world.backlog.sent;
+        wait_for(world, "never refuses its producer", |world| {
+            world.backlog.refused > world.backlog.written.max(sent) + 20
+        });
+    }
+    world.backlog.mode = BacklogMode::Mixed;
+}
+
+/// Deletes all jobs in random order. In some seeds, the nodes restart meanwhile.
+fn drain(world: &mut World, nodes: &[usize]) {
+    world.backlog.mode = BacklogMode::Draining;
+    for _ in 0..world.random.below(3) {
+        let pause = world.random.spread((MILLISECOND, SECOND));
+        world.run_until(world.now + pause);
+        let node = *world.random.pick(nodes);
+        let death = *world.random.pick(&[Death::Kill, Death::Tear, Death::LoseAll]);
+        world.die(node, death, Some(10 * MILLISECOND));
+    }
+    while let jobs @ 1.. = world.jobs() {
+        wait_for(world, "does not let its consumer delete the jobs", |world| world.jobs() <= jobs * 9 / 10);
+    }
 }
 
 pub(super) fn consume_all(world: &mut World) {
     world.backlog.mode = BacklogMode::Consuming;
-    wait_for(world, "does not let its consumer delete the jobs", |world| !world.has_jobs());
+    wait_for(world, "does not let its consumer delete the jobs", |world| world.jobs() == 0);
 }
 
 /// Waits until a new write of the producer has taken effect.

@@ -159,6 +159,7 @@ counts! {
     batches_with_accounting: "batches with accounting",
     batches_on_full_disks: "batches on full disks",
     batches_without_pieces: "batches without new pieces",
+    batched_backlogs: "backlogs of short jobs",
     backlogs_drained: "full backlogs deleted",
     margins_of_full_clusters: "frozen faults in a full cluster",
     margins_spent_late: "late writes of a full leader",

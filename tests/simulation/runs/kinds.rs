@@ -57,10 +57,12 @@ kinds! {
         file_drops, quarantines_dropped, quarantines_kept, checks_failed, evicted
     ];
 
-    /// A producer fills small disks and a small index. It never gets the headroom, and is accepted once space returns.
+    /// A producer fills small disks and a small index. It never gets the headroom. With a minority dead, a consumer
+    /// deletes the backlog in random order, and the producer is accepted again.
     no_shortage: Planned(Plan::with_scarce_space), seeds (12, 200), 200 cover [
         refused_for_headroom, refused_for_index, paced_removals, waits_for_merges, evicted_for_memory,
-        batches_with_accounting, batches_on_full_disks, batches_without_pieces, backlogs_drained, proxy_replies_from_log
+        batches_with_accounting, batches_on_full_disks, batches_without_pieces, backlogs_drained, batched_backlogs,
+        proxy_replies_from_log
     ] and default_surroundings;
 
     /// Filters decide which tombstones are dropped, under all faults. No deleted key returns.

@@ -41,7 +41,7 @@ use std::sync::Once;
 
 use apexkv::storage::files::feature::Feature;
 
-use crate::simulation::faults::absences::endure_absence;
+use crate::simulation::faults::absences::{endure_absence, mask_of};
 use crate::simulation::faults::frozen::spend_margin;
 use crate::simulation::faults::full::endure_full_disks;
 use crate::simulation::faults::scarce::{endure_backlog, expect_producer, outlast_absent_voters};
@@ -193,8 +193,10 @@ fn play(world: &mut World) -> RunReport {
     }
     if is_whole && world.plan.has_absences() {
         endure_absence(world);
-    } else if is_whole && let Some(scarcity) = world.plan.scarcity {
-        endure_backlog(world, scarcity);
+    } else if let Some(scarcity) = world.plan.scarcity
+        && let Some(absent) = retire_impaired_minority(world, isolated)
+    {
+        endure_backlog(world, scarcity, absent);
     }
     for node in 0..world.members.len() {
         let process = world.members[node].process.as_ref();
@@ -211,6 +213,20 @@ fn play(world: &mut World) -> RunReport {
     lose_power(world);
     let (counts, trace) = (world.counts.clone(), world.trace.0);
     RunReport { counts, trace, served_after, agreed_after, committed: world.oracle.commit() }
+}
+
+/// Ends the nodes that are isolated or corrupt, and returns their mask. Returns `None` if the others are no majority.
+fn retire_impaired_minority(world: &mut World, isolated: u64) -> Option<u64> {
+    let is_impaired =
+        |node: &usize| isolated >> node & 1 == 1 || world.members[*node].gone || world.members[*node].is_corrupt();
+    let impaired: Vec<usize> = (0..world.plan.nodes).filter(is_impaired).collect();
+    if world.plan.nodes - impaired.len() < world.plan.majority() {
+        return None;
+    }
+    for node in &impaired {
+        world.retire(*node);
+    }
+    Some(mask_of(&impaired))
 }
 
 /// A cluster with an absent member stays at its old feature level.

@@ -7,7 +7,7 @@ use apexkv::replica::outcome::{Busy, Cause, Outcome};
 use apexkv::replica::permissions::Permissions;
 use apexkv::storage::files::expiry_field::mark_evictable;
 use apexkv::storage::files::feature::Feature;
-use apexkv::storage::files::record::{Operation, encode_operation};
+use apexkv::storage::files::record::{Operation, encode_operation, encode_operations};
 
 use crate::simulation::oracles::queues::DATABASE;
 use crate::simulation::world::dispatch::DISPATCHER;
@@ -23,6 +23,9 @@ const LIST: &[u8] = b"backlog";
 const CACHE_TTL_MS: u64 = 8_000;
 /// The producer waits for a leader with more unapplied entries. It could otherwise outrun a slow cluster for ever.
 const UNAPPLIED_MAX: u64 = 100;
+const BATCH_JOBS: usize = 60;
+/// A scattered delete names keys of about so many bytes.
+const DELETED_KEY_BYTES: usize = 1_500;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum BacklogMode {
@@ -30,7 +33,11 @@ pub(crate) enum BacklogMode {
     #[default]
     Mixed,
     Producing,
+    /// The producer puts many short jobs into each entry. They take far more space once they are merged.
+    Batching,
     Consuming,
+    /// The consumer deletes jobs from all over the backlog.
+    Draining,
     /// The producer writes random ones of so many keys, and the missing ones first.
     Overwriting(u64),
     /// The producer writes cache entries, which the leader evicts.
@@ -56,7 +63,7 @@ impl World {
         self.schedule(self.now + pause, SimEvent::Backlog);
         let Some(node) = self.leader().filter(|leader| self.members[*leader].paused_until <= self.now) else { return };
         match self.backlog.mode {
-            BacklogMode::Producing | BacklogMode::Overwriting(_) => {
+            BacklogMode::Producing | BacklogMode::Batching | BacklogMode::Overwriting(_) => {
                 self.produce(node, plan.key_bytes, plan.value_bytes, false)
             }
             BacklogMode::Caching => {
@@ -64,6 +71,7 @@ impl World {
                 self.produce(node, plan.key_bytes, plan.value_bytes, true);
             }
             BacklogMode::Consuming => self.consume(node, 8),
+            BacklogMode::Draining => self.consume_scattered(node),
             BacklogMode::Mixed if self.quiet => {}
             BacklogMode::Mixed => match self.random.below(100) {
                 0 => self.consume(node, 100),
@@ -108,6 +116,10 @@ impl World {
             self.oracle.expiries.record(self.now, life, CACHE_TTL_MS);
             batch.timed = sample.leader.timed();
             encode_operation(&mut batch.records, &Operation::SetWithLife { key, value, life });
+        } else if self.backlog.mode == BacklogMode::Batching {
+            let keys: Vec<String> = (0..BATCH_JOBS).map(|_| format!("{JOBS}{:016x}", self.random.number())).collect();
+            let jobs: Vec<_> = keys.iter().map(|key| Operation::Set { key: key.as_bytes(), value: &[7; 24] }).collect();
+            encode_operations(&mut batch.records, &jobs);
         } else {
             encode_operation(&mut batch.records, &Operation::Set { key, value });
         }
@@ -131,8 +143,31 @@ impl World {
         self.backlog.deleting = self.dispatch.last;
     }
 
-    pub(crate) fn has_jobs(&self) -> bool {
-        self.oracle.model.state(JOBS.as_bytes(), self.oracle.commit()).next().is_some()
+    /// Deletes some jobs with one entry. The names of short jobs are random, so neighbours lie in different files.
+    fn consume_scattered(&mut self, node: usize) {
+        let process = self.members[node].running();
+        if process.traffic.unanswered().contains(&(DISPATCHER, self.backlog.deleting)) {
+            return;
+        }
+        let mut jobs = process.store.scan(JOBS.as_bytes(), b"", 500, usize::MAX, true).entries;
+        let count = self.random.between((1, 2 + jobs.len() as u64 / 4)) as usize;
+        let mut keys = Vec::new();
+        let mut key_bytes = 0;
+        while !jobs.is_empty() && keys.len() < count && key_bytes < DELETED_KEY_BYTES {
+            let (key, _) = jobs.swap_remove(self.random.below(jobs.len() as u64) as usize);
+            key_bytes += key.len();
+            keys.push(key);
+        }
+        if !keys.is_empty() {
+            let mut record = Vec::new();
+            encode_operations(&mut record, &keys.iter().map(|key| Operation::Remove { key }).collect::<Vec<_>>());
+            self.dispatch(node, record, 1, 0);
+            self.backlog.deleting = self.dispatch.last;
+        }
+    }
+
+    pub(crate) fn jobs(&self) -> usize {
+        self.oracle.model.state(JOBS.as_bytes(), self.oracle.commit()).count()
     }
 
     pub(super) fn answer_producer(&mut self, slot: Slot, outcome: &Outcome) {

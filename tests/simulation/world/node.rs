@@ -392,7 +392,7 @@ pub(crate) fn start(world: &World, node: usize, seed: u64) -> Result<StartOutcom
         directory.sizing = Sizing { has_fixed_segments: true, ..Sizing::of(2_048 * key_bytes) };
     }
     directory.sizing.file_weight = plan.file_weight;
-    directory.sizing.has_fixed_reserve = plan.file_weight == 1;
+    directory.sizing.has_fixed_reserve = plan.file_weight == 1 && plan.reserve_bytes != 2 * plan.segment_bytes;
     let options = Options { segment_bytes: plan.segment_bytes, reserve_bytes: plan.reserve_bytes };
     let known_members = KnownMembers::new(bootstrap, directory.seen()?);
     let opened = match directory.open_log(&options)? {
