@@ -183,11 +183,14 @@ pub(crate) fn health_at(
     is_ready: bool,
 ) -> NodeStats {
     let lacks_segment_room = space.is_some_and(|space| space.lacks_segment_room.load(Relaxed));
+    // If a commit needed this disk, the producers that are admitted now would be refused.
+    let disks = space.map(|space| *space.disks.lock()).unwrap_or_default();
+    let is_fuller_than_majority = disks.refuses_producers && !disks.majority.is_in_headroom();
     NodeStats {
         leads: position.role == Some(RoleName::Leader),
         live: position.able && position.role != Some(RoleName::Learner) && turn.is_some_and(|turn| turn < STUCK_AFTER),
         ready: is_ready,
-        short_of_room: position.no_room.is_some() || lacks_segment_room,
+        short_of_room: position.no_room.is_some() || lacks_segment_room || is_fuller_than_majority,
         applied: position.applied,
         term: position.term,
         ..NodeStats::default()

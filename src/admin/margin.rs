@@ -6,7 +6,8 @@
 //!
 //! A healthy voter is ready, is in the current term, trails the leader by at most a few seconds, and has a disk that
 //! responds and has room for its next log segment. A hung disk shows only after the next write. A voter in its headroom
-//! still counts. No voter counts during an election, or while a change of the voters is uncommitted.
+//! counts only if producers are refused anyway.
+//! No voter counts during an election, or while a change of the voters is uncommitted.
 
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::{NodeId, quorum};

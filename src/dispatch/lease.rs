@@ -192,6 +192,8 @@ fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> 
         return None;
     }
     let mut keys = BTreeMap::new();
+    // The hint and the merge of deletes take several times the space of their entry.
+    let bytes_max = MAX_VALUE.min(request.node.shared.space.disks.lock().entry_bytes_max as usize / 2);
     let mut entry_bytes = 0;
     let mut cursor = Some(0);
     while let Some(from) = cursor {
@@ -200,7 +202,7 @@ fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> 
         for key in page {
             let Some(found) = store.lookup(&key).filter(|found| lease_in(found.life) == Some(id)) else { continue };
             entry_bytes += Operation::End { key: &key, version: found.version }.bytes();
-            if entry_bytes > MAX_VALUE || !memory.try_grow(DELETION_BYTES + 2 * key.len()) {
+            if entry_bytes > bytes_max || !memory.try_grow(DELETION_BYTES + 2 * key.len()) {
                 return None;
             }
             keys.insert(key, found.version);

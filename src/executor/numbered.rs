@@ -5,7 +5,7 @@
 //! holds all earlier replies of its batch,** also those of reads, errors and writes that changed nothing. After a reply
 //! that no entry records, the next write and all that follows it are *returned*, and their node sends them anew.
 
-use crate::service::limits::{RECORDED_READS_BYTES_MAX, RECORDED_REPLY_BYTES_MAX, RECORDED_REPLY_BYTES_ON_FULL_DISK};
+use crate::service::limits::RECORDED_READS_BYTES_MAX;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::RequestId;
 use std::sync::Arc;
@@ -99,14 +99,5 @@ impl NumberedRequest {
         }
         let before = self.batch.read_bytes.fetch_add(bytes, Relaxed);
         before + bytes <= RECORDED_READS_BYTES_MAX
-    }
-}
-
-/// Returns the length above which an entry names a request, but omits its reply.
-pub(super) fn reply_bytes_max(shared: &SharedState) -> usize {
-    if shared.space.rules().accepts_only_removals {
-        RECORDED_REPLY_BYTES_ON_FULL_DISK
-    } else {
-        RECORDED_REPLY_BYTES_MAX
     }
 }

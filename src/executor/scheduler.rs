@@ -5,7 +5,6 @@ use crate::executor::client_turn::{BatchState, ClientQueue, ClientTurn, Obstacle
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::loader::LoadBudget;
-use crate::executor::numbered::reply_bytes_max;
 use crate::executor::ran::{PARTLY, RanCommand, RunResult, origins};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
 use crate::executor::reserved_keys::OtherExecutor;
@@ -20,6 +19,7 @@ use crate::replica::waiting::LEADERSHIP_LOST;
 use crate::runtime::deadline::Deadline;
 use crate::runtime::memory;
 use crate::service::limits::timeout_ms;
+use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, RECORDED_REPLY_BYTES_ON_FULL_DISK};
 use crate::service::session::SharedState;
 use crate::storage::files::reserved::READ_ONLY;
 use crate::storage::files::space_use::mark_upkeep;
@@ -335,8 +335,14 @@ impl<J: Job> Scheduler<J> {
             let has_entry = needs_entry && valid_at.is_some();
             let before = entries.records.len();
             if has_entry && let Some(applied) = valid_at {
-                footprint.origins = origins(&commands, reply_bytes_max(shared));
+                footprint.origins = origins(&commands, RECORDED_REPLY_BYTES_MAX);
                 let mut fits = footprint.encode(&mut entries.records, applied, cells.level);
+                if fits && !footprint.origins.is_empty() && shared.space.may_refuse(entries.records.len()) {
+                    // Long replies must not keep a pop from a full disk.
+                    entries.records.truncate(before);
+                    footprint.origins = origins(&commands, RECORDED_REPLY_BYTES_ON_FULL_DISK);
+                    fits = footprint.encode(&mut entries.records, applied, cells.level);
+                }
                 if !fits && !footprint.origins.is_empty() {
                     // Replies must not count against the limits of a command.
                     footprint.origins = origins(&commands, 0);

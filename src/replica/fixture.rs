@@ -57,7 +57,7 @@ impl Fixture {
         limits: Limits,
     ) -> Fixture {
         let directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
-        let options = Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 };
+        let options = Options { segment_bytes: 1 << 20, reserve_bytes: 2 << 20 };
         let opened = directory.open_log(&options).and_then(OpenOutcome::or_quarantine).expect("the disk works");
         let mut recovered = recovered(opened.hard_state, &opened.log, opened.commit);
         if !learners.is_empty() {
@@ -111,7 +111,9 @@ impl Fixture {
             self.deliver(merged, |_| Event::NotMerged { damaged: None });
         }
         let removed = self.workers.merger.discard(std::mem::take(&mut actions.discard)).expect("the disk works");
-        self.workers.writer.run(Job::Forget(removed)).expect("the disk works");
+        if !removed.is_empty() {
+            self.write(Job::Forget(removed));
+        }
         actions
     }
 

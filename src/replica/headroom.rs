@@ -5,7 +5,7 @@
 //!
 //! | a command, transaction or script that | is accepted |
 //! |---|---|
-//! | removes something, and frees at least what it adds | always, but only in small steps once the headroom is used up |
+//! | removes something, and frees at least what it adds | always, in steps that fit the [room](super::room) |
 //! | deletes a key, shortens a list, set or sorted set, joins or reads a consumer group, or renews a lease | until the headroom is used up |
 //! | is a plain `SET` or an etcd put | until the headroom begins |
 //! | comes from a worker | until half of the headroom is used |
@@ -17,16 +17,11 @@
 //! since. Each command counts as at most 8 KiB. After a failover, a connection counts as a worker only once it has
 //! popped a job again. A producer that also pops or deletes, or reconnects for each key, can use up the workers' share.
 
-use crate::storage::files::sizing::Sizing;
 use crate::storage::files::space_use::SpaceUse;
-use indicatif::HumanBytes;
 
 /// By default, a disk's headroom is this many segments, but at most `1 / DISK_DIVISOR` of the disk.
 const SEGMENTS: u64 = 4;
 const DISK_DIVISOR: u64 = 16;
-/// The hints of the active and the prepared segment take no space yet. With short values, they will take nearly as much
-/// as these segments. A headroom that they use up leaves no room for the hints of deletes, so merges can free nothing.
-const UNHINTED_SEGMENTS: u64 = 2;
 /// The headroom of the index is `1 / INDEX_DIVISOR` of its limit.
 const INDEX_DIVISOR: u64 = 20;
 
@@ -62,35 +57,13 @@ impl DiskSpace {
     pub(super) fn default_headroom(self, segment_bytes: u64, merge_bytes: u64) -> u64 {
         (SEGMENTS * segment_bytes + merge_bytes).min(self.size / DISK_DIVISOR)
     }
-
-    /// Returns a warning if this disk has a headroom that may be too small to drain a backlog.
-    pub(crate) fn headroom_warning(self, configured: Option<u64>, usual_bytes: u64, sizing: Sizing) -> Option<String> {
-        let headroom = configured.unwrap_or(self.default_headroom(usual_bytes, 0));
-        let segment_bytes = sizing.segment_bytes(usual_bytes);
-        if headroom == 0 || headroom > UNHINTED_SEGMENTS * segment_bytes {
-            return None;
-        }
-        Some(format!(
-            "the headroom of {} is too small for segments of {}: once the disk is full of short values, even deletes \
-             may be refused until the disk is enlarged; set --headroom-bytes {}MiB or more",
-            HumanBytes(headroom),
-            HumanBytes(segment_bytes),
-            (SEGMENTS * usual_bytes).div_ceil(1 << 20)
-        ))
-    }
 }
 
-/// The size of the headroom on the disks, and how far it is used.
+/// The size of the headroom on the disks.
 #[derive(Debug, Default)]
 pub(crate) struct Headroom {
     /// `--headroom-bytes`, if it is set.
     pub(crate) configured_bytes: Option<u64>,
-    /// While the majority is in its headroom: the live bytes when that began. Their growth counts against the shares.
-    /// The free space would be a poor measure for that, since merges make it swing by whole segments.
-    pub(super) live_bytes_at_start: Option<u64>,
-    /// The bytes that removals may take before they wait for merges. Short keys would otherwise be removed faster than
-    /// they are reclaimed, until no merge fits any more.
-    pub(super) removal_credit: u64,
     /// Since when the log has taken only small deletes, in milliseconds since startup.
     pub(super) full_since: Option<u64>,
 }

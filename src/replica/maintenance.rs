@@ -68,6 +68,9 @@ pub(crate) struct Maintenance {
     pub(super) hint: MaintenanceTask,
     pub(super) merge: MaintenanceTask,
     pub(super) retiring: bool,
+    /// The number of unfinished jobs that remove files, and an upper bound for the size of the merged files among those.
+    pub(super) discards: u32,
+    pub(super) discarding_bytes: u64,
     /// Only the tail of the log is kept, so that merges can free the rest; see `Space::shortens_log`.
     pub(super) reclaiming_space: bool,
     pub(super) check_at: u64,

@@ -104,6 +104,11 @@ impl SegmentRequests {
         }
     }
 
+    /// An upper bound for the segment that is being prepared, if a regular segment has at most `regular_bytes`.
+    pub(crate) fn requested_bytes(&self, regular_bytes: u64) -> u64 {
+        self.requested.map_or(0, |request| regular_bytes + if request < FILLED { request } else { 0 })
+    }
+
     /// Whether records have found no space since the preparer last responded.
     pub(crate) fn is_awaited(&self) -> bool {
         self.is_awaited

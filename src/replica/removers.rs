@@ -6,6 +6,9 @@ use std::ops::{Index, IndexMut};
 
 /// The pause of a remover whose group the log has refused, in milliseconds.
 const RETRY_AFTER_MS: u64 = 100;
+/// With so much room on the disks for each of its keys and bytes, a group leaves over half of the room to clients.
+const ROOM_PER_KEY: usize = 1_024;
+const ROOM_PER_BYTE: usize = 16;
 
 /// The size of the largest group.
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +74,12 @@ pub(super) struct Remover {
 
 impl Remover {
     pub(super) fn group_limits(&self, space: &Space) -> GroupLimits {
-        if space.needs_small_removals() { self.rules.small_group } else { self.rules.group }
+        let RemovalRules { group, small_group, .. } = self.rules;
+        let room = if space.needs_small_removals() { 0 } else { space.room as usize };
+        GroupLimits {
+            keys: (room / ROOM_PER_KEY).clamp(small_group.keys, group.keys),
+            bytes: (room / ROOM_PER_BYTE).clamp(small_group.bytes, group.bytes),
+        }
     }
 
     pub(super) fn is_in_flight(&self, applied: u64) -> bool {

@@ -3,8 +3,11 @@
 //! A write needs the disks of a majority only. But a follower cannot refuse an entry for lack of memory, so the leader
 //! takes only the keys and entries that every voter can hold.
 
+use crate::raft::NodeId;
 use crate::replica::headroom::DiskSpace;
+use crate::replica::room::SpaceReport;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A voter's memory counts through its restart. A voter that stays away no longer limits the others.
@@ -17,8 +20,12 @@ const ROOM_SAMPLES: usize = 30;
 /// The last report of a voter. The default stands for a voter that has not reported.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct VoterResources {
+    pub(crate) node: Option<NodeId>,
     pub(crate) age: Duration,
+    pub(crate) applied: u64,
     pub(crate) disk: DiskSpace,
+    /// `None` up to release 0.5.0.
+    pub(crate) space: Option<SpaceReport>,
     /// The size of the log and the data files; 0 until the voter has counted them.
     pub(crate) file_bytes: u64,
     pub(crate) memory_bytes: Option<u64>,
@@ -39,6 +46,15 @@ impl VoterResources {
     }
 }
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PeerDisk {
+    pub(crate) node: NodeId,
+    pub(crate) disk: DiskSpace,
+    pub(crate) applied: u64,
+    pub(crate) file_bytes: u64,
+    pub(crate) report: Option<SpaceReport>,
+}
+
 /// The reports of all voters, as one node knows them.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterResources {
@@ -48,9 +64,13 @@ pub(crate) struct ClusterResources {
 }
 
 impl ClusterResources {
-    /// See [`DiskSpace::of_majority`].
-    pub(crate) fn majority_disk(&self) -> DiskSpace {
-        DiskSpace::of_majority(self.voters().map(|voter| voter.disk).collect())
+    /// The disks of the other voters that have reported.
+    pub(crate) fn peers_disks(&self) -> Arc<[PeerDisk]> {
+        let disk_of = |peer: &VoterResources| {
+            let VoterResources { node, disk, applied, file_bytes, space, .. } = *peer;
+            Some(PeerDisk { node: node?, disk, applied, file_bytes, report: space })
+        };
+        self.peers.iter().filter_map(disk_of).collect()
     }
 
     /// The least memory among the other voters.

@@ -9,6 +9,7 @@ use crate::raft::{EntryId, NodeId};
 use crate::runtime::mailbox::Sender;
 use crate::storage::compaction::snapshot::ReceivedSnapshot;
 use crate::storage::log::jobs::Discarded;
+use crate::storage::log::jobs::FilePin;
 use std::collections::BTreeMap;
 use std::sync::Weak;
 
@@ -18,7 +19,7 @@ pub(super) struct SnapshotTransfer {
     /// The last entry that the snapshot includes.
     pub(super) last: u64,
     /// Alive while the sender pins the files. After a failure, the sender pauses without them.
-    pub(super) pin: Weak<()>,
+    pub(super) pin: Weak<FilePin>,
     /// When sending ended.
     pub(super) ended: Option<u64>,
 }

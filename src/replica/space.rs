@@ -3,6 +3,7 @@
 //! "Full" is not the last level of a measurement: a disk can fail with ENOSPC while its last measurement is ample.
 
 use crate::replica::headroom::index_headroom;
+use crate::replica::room::SpaceReport;
 
 /// A disk has ample space if this many segments are free.
 const AMPLE_SEGMENTS: u64 = 16;
@@ -21,8 +22,17 @@ pub(crate) struct DiskLevel {
 }
 
 impl DiskLevel {
-    fn is_in_headroom(self) -> bool {
-        self.free < self.headroom
+    pub(crate) fn is_in_headroom(self) -> bool {
+        self.free < self.headroom.max(1)
+    }
+
+    pub(crate) fn above_headroom(self) -> u64 {
+        self.free.saturating_sub(self.headroom)
+    }
+
+    /// Whether the headroom begins within so many bytes.
+    pub(super) fn is_within(self, bytes: u64) -> bool {
+        self.above_headroom() < bytes
     }
 
     fn is_near_headroom(self) -> bool {
@@ -30,12 +40,47 @@ impl DiskLevel {
     }
 }
 
+/// The state of the disks, for the node's other threads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskFigures {
+    pub(crate) report: Option<SpaceReport>,
+    /// The free space that is left once merges have rewritten all values.
+    pub(crate) counted_free: u64,
+    /// Whether producers would be refused if a commit needed this node's disk.
+    pub(crate) refuses_producers: bool,
+    pub(crate) majority: DiskLevel,
+    /// The bytes before the nearest limit. They decide how soon the disks are measured again.
+    pub(crate) distance: u64,
+    /// False if this node's disk lacks the space even for a delete.
+    pub(crate) takes_removals: bool,
+    /// A longer entry may be refused.
+    pub(crate) entry_bytes_max: u64,
+}
+
+impl Default for DiskFigures {
+    fn default() -> DiskFigures {
+        DiskFigures {
+            report: None,
+            counted_free: u64::MAX,
+            refuses_producers: false,
+            majority: DiskLevel { free: u64::MAX, headroom: 0 },
+            distance: 0,
+            takes_removals: true,
+            entry_bytes_max: u64::MAX,
+        }
+    }
+}
+
 /// Holds for one moment only, because the index grows within a turn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Space {
     pub(crate) own: DiskLevel,
-    /// The fullest disk in the majority of voters that has the most space.
+    /// The usable space of the fullest disk, in the majority of working voters that has the most space.
     pub(super) majority: DiskLevel,
+    /// The room that both this node and a majority have.
+    pub(super) room: u64,
+    /// By its count, this node would refuse producers, or has little room.
+    pub(super) is_count_tight: bool,
     pub(super) segment_bytes: u64,
     /// This node could not create its next regular segment.
     pub(super) is_own_disk_full: bool,
@@ -68,15 +113,12 @@ impl Space {
         let is_index_near_limit = self.index_bytes >= self.index_limit - index_headroom(self.index_limit);
         SpaceRules {
             // The workers must be known before the first refusal, so accounting begins one headroom earlier.
-            needs_accounting: self.majority.is_near_headroom() || is_index_near_limit || accepts_only_removals,
+            needs_accounting: self.majority.is_within(self.majority.headroom.max(self.segment_bytes))
+                || is_index_near_limit
+                || accepts_only_removals,
             accepts_only_removals,
             forbids_new_pieces: !self.is_eviction_on && self.index_bytes > self.index_limit / 2,
         }
-    }
-
-    /// The free bytes that both this node and a majority have.
-    pub(super) fn free_bytes(&self) -> u64 {
-        self.own.free.min(self.majority.free)
     }
 
     // ---- the writes of clients ----
@@ -113,20 +155,15 @@ impl Space {
         self.is_own_disk_full || self.is_obstructed
     }
 
-    /// Whether removals need credit from merges. While a majority has space, one low disk must not slow the cluster.
-    pub(super) fn paces_removals(&self) -> bool {
-        self.own.is_in_headroom() && self.majority.is_in_headroom()
-    }
-
     pub(super) fn removes_small_orphans_first(&self) -> bool {
-        self.needs_small_removals() || self.own.is_in_headroom() || self.majority.is_in_headroom()
+        self.needs_small_removals() || self.is_count_tight || self.majority.is_in_headroom()
     }
 
     // ---- this node's files ----
 
-    /// Whether any gain is worth a merge.
-    pub(super) fn merges_eagerly(&self) -> bool {
-        self.is_own_disk_full || self.own.is_in_headroom()
+    /// Whether this node cleans: any gain is worth a merge.
+    pub(super) fn is_tight(&self) -> bool {
+        self.is_count_tight || self.is_own_disk_full || self.merges_lack_room
     }
 
     /// Whether only the tail of the log is kept, so that merges can free the rest.
@@ -134,13 +171,7 @@ impl Space {
         // A full disk can measure more than its headroom, because the space of a missing reserve counts as free. But with
         // ample space, the segment has failed for another reason, such as a lack of file descriptors.
         let has_passed_headroom = self.own.headroom > 0 && self.own.free < AMPLE_SEGMENTS * self.segment_bytes;
-        self.own.is_in_headroom() || (self.is_own_disk_full && (has_deletes || has_passed_headroom))
-    }
-
-    /// Whether a segment with deletes is sealed before its end. In the headroom that costs a regular segment, so the
-    /// seal waits until maintenance `has_settled`.
-    pub(super) fn seals_early(&self, has_settled: bool) -> bool {
-        self.is_own_disk_full || self.merges_lack_room || (has_settled && self.own.is_in_headroom())
+        self.is_count_tight || (self.is_own_disk_full && (has_deletes || has_passed_headroom))
     }
 
     /// Whether extra log leaves the disk far from a warning, from the headroom and from a shorter history. A disk
@@ -160,9 +191,7 @@ impl Space {
 
     /// Whether the history must give up its files, if the disk has yet to take `coming_bytes`.
     pub(super) fn shortens_history(&self, coming_bytes: u64) -> bool {
-        self.merges_eagerly()
-            || self.merges_lack_room
-            || self.own.free < AMPLE_SEGMENTS * self.segment_bytes + coming_bytes
+        self.is_tight() || self.own.free < AMPLE_SEGMENTS * self.segment_bytes + coming_bytes
     }
 }
 

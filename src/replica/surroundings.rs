@@ -3,7 +3,8 @@
 
 use crate::replica::eviction::EvictionRules;
 use crate::replica::headroom::DiskSpace;
-use crate::replica::resources::{ClusterResources, DiskRoom};
+use crate::replica::resources::{ClusterResources, DiskRoom, PeerDisk};
+use crate::storage::files::reserve::HeldSpace;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -11,8 +12,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Surroundings {
     pub(crate) own_disk: DiskSpace,
-    /// See [`DiskSpace::of_majority`].
-    pub(crate) majority_disk: DiskSpace,
+    pub(crate) own_sample: Option<DiskSample>,
+    pub(crate) peers_disks: Arc<[PeerDisk]>,
     /// The space that a majority of the disks has for this cluster's files.
     pub(crate) disk_room: Option<u64>,
     /// The size of the index that this node's memory can hold.
@@ -33,10 +34,35 @@ pub(crate) struct Surroundings {
     pub(crate) connected_archiver: Option<u64>,
 }
 
+/// One measurement of this node's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DiskSample {
+    /// Tells a new measurement from the previous one.
+    number: u64,
+    /// The free space and the reserve.
+    pub(crate) available: u64,
+}
+
 impl Surroundings {
+    /// Takes a measurement of the file system. `held` is `None` until the log is open.
+    pub(crate) fn measure_own_disk(&mut self, disk: DiskSpace, held: Option<HeldSpace>) {
+        let free = disk.free.saturating_add(held.map_or(0, |held| held.extra));
+        let number = self.own_sample.map_or(0, |sample| sample.number + 1);
+        let held = held.filter(|_| disk != DiskSpace::UNKNOWN);
+        self.own_disk = DiskSpace { free, ..disk };
+        self.own_sample = held.map(|held| DiskSample { number, available: free.saturating_add(held.reserve) });
+    }
+
+    /// Whether no disk has been measured or reported since `earlier`.
+    pub(super) fn has_disks_of(&self, earlier: &Surroundings) -> bool {
+        self.own_disk == earlier.own_disk
+            && self.own_sample == earlier.own_sample
+            && Arc::ptr_eq(&self.peers_disks, &earlier.peers_disks)
+    }
+
     /// Sets all fields that follow from the reports of the voters.
     pub(crate) fn take_reports(&mut self, cluster: &ClusterResources, room: &DiskRoom) {
-        self.majority_disk = cluster.majority_disk();
+        self.peers_disks = cluster.peers_disks();
         self.disk_room = room.bytes();
         self.peers_index_capacity = cluster.peers_index_capacity();
         self.peers_index_stop = cluster.peers_index_stop();

@@ -80,7 +80,7 @@ const ADDED: &[(&str, &str)] = &[
     ("forward_restored", "the forwarding link is open again"),
     ("founded_file", "this member could not create the file of --founded-file"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
-    ("headroom_small", "the headroom may be too small to drain a full disk"),
+    ("headroom_small", "the reserve may be too small to drain a full disk"),
     ("log_forked", "this node's committed log contradicts the leader's, or matches it again"),
     ("memory_limit", "the limit on the memory, at the start and after a change"),
     ("memory_overdraft", "the audit of a debug build has found work beyond its grant"),

@@ -73,6 +73,8 @@ pub(crate) struct ReplicaDriver<C> {
     planned_wait_ms: u64,
     progress_due: Option<Instant>,
     must_restart: bool,
+    /// Whether time has passed since the figures of space were published.
+    has_ticked: bool,
 }
 
 impl<C: Clone> ReplicaDriver<C> {
@@ -97,6 +99,7 @@ impl<C: Clone> ReplicaDriver<C> {
             planned_wait_ms: 0,
             progress_due: None,
             must_restart: false,
+            has_ticked: false,
         };
         driver.publish_space_figures();
         driver
@@ -111,6 +114,9 @@ impl<C: Clone> ReplicaDriver<C> {
         // The log writer gets its jobs before any entry is applied.
         let actions = self.replica.flush_with(|jobs| host.start_jobs(jobs.drain(..)));
         self.publish(host);
+        if std::mem::take(&mut self.has_ticked) {
+            self.publish_space_figures();
+        }
         host.observe(TurnStep::Published, &self.replica);
         let has_quiesced = self.finish_quiescing(host);
         self.update_gate(clients, host.now());
@@ -190,7 +196,7 @@ impl<C: Clone> ReplicaDriver<C> {
         self.replica.note_drained(|peer| host.has_drained(peer));
         self.replica.tick_after_wait(elapsed_ms, self.planned_wait_ms);
         self.timeout_reporter.report(&self.replica, &self.published.time);
-        self.publish_space_figures();
+        self.has_ticked = true;
         if let Some(obstacle) = self.replica.take_obstacle() {
             *self.published.shared.space.last_obstacle.lock() = Some(obstacle);
         }
@@ -279,7 +285,8 @@ impl<C: Clone> ReplicaDriver<C> {
         let space = self.replica.space();
         let figures = &self.published.shared.space;
         self.replica.metrics.index_limit_bytes.set(space.index_limit);
-        figures.headroom_bytes.store(space.own.headroom, Relaxed);
+        let disks = self.replica.disk_figures();
+        *figures.disks.lock() = disks;
         figures.lacks_segment_room.store(self.replica.lacks_segment_room(), Relaxed);
         figures.data_bytes_peak.fetch_max(self.replica.data_bytes(), Relaxed);
         figures.is_cache_crowded_out.store(self.replica.is_cache_crowded_out(), Relaxed);

@@ -19,6 +19,7 @@ use crate::protocols::etcd::compact_revision;
 use crate::raft::NodeId;
 use crate::replica::headroom::DiskSpace;
 use crate::replica::resources::{ClusterResources, DiskRoom, VoterResources};
+use crate::replica::space::DiskFigures;
 use crate::replica::surroundings::PublishedSurroundings;
 use crate::runtime::memory_plan::MemoryPlan;
 use crate::runtime::threads::spawn;
@@ -30,7 +31,6 @@ use crate::service::cluster::topology::DOWN_AFTER;
 use crate::service::eviction;
 use crate::storage::files::membership::Role;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -125,7 +125,9 @@ impl Vitals {
             }
             let sent_free_bytes = self.stats.free_bytes;
             self.measure_disk();
-            if self.stats.free_bytes != sent_free_bytes {
+            let report = self.disk_figures().report;
+            let sent_report = std::mem::replace(&mut self.extras.space, report);
+            if self.stats.free_bytes != sent_free_bytes || report != sent_report {
                 self.send_stats();
             }
         }
@@ -158,19 +160,31 @@ impl Vitals {
     }
 
     fn space_interval(&self) -> Duration {
-        let free = self.stats.free_bytes.min(self.surroundings.latest().majority_disk.free);
-        let headroom = self.status.member.get().map_or(0, |member| member.shared.space.headroom_bytes.load(Relaxed));
-        Duration::from_millis(free.saturating_sub(headroom) / FASTEST_BYTES_PER_MS).max(SPACE_INTERVAL_MIN)
+        let disks = self.disk_figures();
+        // After a start, the replica has yet to see the first measurement.
+        let is_counted = disks.report.is_some() || self.stats.size_bytes == 0;
+        let distance = if is_counted { disks.distance } else { 0 };
+        Duration::from_millis(distance / FASTEST_BYTES_PER_MS).max(SPACE_INTERVAL_MIN)
+    }
+
+    fn disk_figures(&self) -> DiskFigures {
+        self.status.member.get().map(|member| *member.shared.space.disks.lock()).unwrap_or_default()
     }
 
     /// After an error, the last measurement stays in force.
     fn measure_disk(&mut self) {
-        let Ok(space) = rustix::fs::statvfs(&self.status.data_dir) else { return };
-        let free = space.f_bavail.saturating_mul(space.f_frsize);
+        let measure = |held| rustix::fs::statvfs(&self.status.data_dir).ok().map(|space| (space, held));
+        let measured = match self.status.member.get() {
+            Some(member) => member.reserve.while_steady(|held| measure(Some(held))).flatten(),
+            None => measure(None),
+        };
+        let Some((space, held)) = measured else { return };
         let size = space.f_blocks.saturating_mul(space.f_frsize);
+        let disk = DiskSpace::measured(space.f_bavail.saturating_mul(space.f_frsize), size);
+        self.surroundings.update(|surroundings| surroundings.measure_own_disk(disk, held));
+        let free = self.surroundings.latest().own_disk.free.min(size);
         self.stats.free_bytes = free;
         self.stats.size_bytes = size;
-        self.surroundings.update(|surroundings| surroundings.own_disk = DiskSpace::measured(free, size));
         self.status.metrics.disk_free_bytes.set(free);
         self.status.metrics.disk_size_bytes.set(size);
     }
@@ -191,6 +205,7 @@ impl Vitals {
             unix_ms: None,
             carried_ms: None,
             log: None,
+            space: self.disk_figures().report,
             links: self.links(),
         };
     }
@@ -207,11 +222,13 @@ impl Vitals {
         let position = self.status.position.latest();
         for voter in position.members().iter().filter(|member| member.role == Role::Voter) {
             if voter.number == peers.own() {
-                cluster.own = Some(resources_in(&self.stats, &self.extras, self.stats.index_bytes, Duration::ZERO));
+                cluster.own =
+                    Some(resources_in(voter.number, &self.stats, &self.extras, self.stats.index_bytes, Duration::ZERO));
             } else {
                 let heard = peers.stats_of(voter.number);
-                let resources = heard
-                    .map(|heard| resources_in(&heard.stats, &heard.extras, self.stats.index_bytes, heard.at.elapsed()));
+                let resources = heard.map(|heard| {
+                    resources_in(voter.number, &heard.stats, &heard.extras, self.stats.index_bytes, heard.at.elapsed())
+                });
                 cluster.peers.push(resources.unwrap_or_default());
             }
         }
@@ -288,7 +305,13 @@ impl Vitals {
     }
 }
 
-fn resources_in(stats: &NodeStats, extras: &StatsExtras, own_index_bytes: u64, age: Duration) -> VoterResources {
+fn resources_in(
+    node: NodeId,
+    stats: &NodeStats,
+    extras: &StatsExtras,
+    own_index_bytes: u64,
+    age: Duration,
+) -> VoterResources {
     // Release 0.4.0 reports only a capacity. Its index also counts the holes that deleted keys have left.
     let holes = if extras.index_stop.is_none() { stats.index_bytes.saturating_sub(own_index_bytes) } else { 0 };
     let index_capacity = extras.index_capacity.map(|bytes| bytes.saturating_sub(holes));
@@ -296,7 +319,10 @@ fn resources_in(stats: &NodeStats, extras: &StatsExtras, own_index_bytes: u64, a
     let estimated_free =
         extras.index_capacity.map(|bytes| bytes.saturating_sub(stats.index_bytes).saturating_add(margin / 2));
     VoterResources {
+        node: Some(node),
         age,
+        applied: stats.applied,
+        space: extras.space,
         disk: DiskSpace::measured(stats.free_bytes, stats.size_bytes),
         file_bytes: stats.disk_bytes,
         memory_bytes: extras.memory_bytes,

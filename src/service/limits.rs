@@ -67,7 +67,7 @@ pub(crate) const DIRECT_READ_TIME_MAX: Duration = Duration::from_millis(20);
 pub(crate) const READ_STEP_BYTES: usize = 5 << 20;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
-/// The same on a full disk, where a pop must not take as much space as it frees.
+/// The same in an entry for which full disks would otherwise lack the room.
 pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;
 /// Bytes of replies without effect that the entries of one forwarded batch record. More cost another round trip.
 pub(crate) const RECORDED_READS_BYTES_MAX: usize = 64 << 10;

@@ -13,7 +13,7 @@ use crate::replica::controller::upgrade::UpgradeBlockers;
 use crate::replica::hold::Obstacle;
 use crate::replica::position::Position;
 use crate::replica::real_time::UncountedOutage;
-use crate::replica::space::{AMPLE_FREE_BYTES, WARNING_PERCENT};
+use crate::replica::space::{AMPLE_FREE_BYTES, DiskFigures, WARNING_PERCENT};
 use crate::runtime::clocks::wall_clock_offset;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::notify;
@@ -81,7 +81,7 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) peers: &'a Peers,
     pub(in crate::admin) store: &'a Store,
     pub(in crate::admin) cluster: u128,
-    pub(in crate::admin) headroom_bytes: u64,
+    pub(in crate::admin) disks: DiskFigures,
     pub(in crate::admin) lacks_segment_room: bool,
     pub(in crate::admin) evicts: bool,
     pub(in crate::admin) is_cache_crowded_out: bool,
@@ -141,16 +141,22 @@ pub(super) fn rate_files(count: usize) -> Diagnosis {
 }
 
 fn disk_space(node: &Observed<'_>) -> Diagnosis {
+    let disks = node.member.map(|member| member.disks).unwrap_or_default();
     if let Some(reason) = &node.position.no_room {
-        let remedy = "Delete keys or enlarge the disk; it then resumes automatically.";
+        let remedy = if disks.takes_removals {
+            "Delete keys or enlarge the disk; it then resumes automatically."
+        } else {
+            "Even deletes lack space. Remove other programs' files or enlarge the disk; it then resumes automatically."
+        };
         return Some((Critical, format!("Its disk is full, so it cannot accept writes. {remedy} Details: {reason}.")));
     }
     let size = node.metrics.disk_size_bytes.get();
     if size == 0 {
         return None;
     }
-    let free = node.metrics.disk_free_bytes.get();
-    if node.member.is_some_and(|member| free < member.headroom_bytes) {
+    let free_now = node.metrics.disk_free_bytes.get();
+    let free = free_now.min(disks.counted_free);
+    if disks.refuses_producers {
         let text = format!(
             "Its disk is full. The last {} are kept for deletes and for the workers of queues (--headroom-bytes). \
              Delete keys or enlarge the disk; refused writes then resume automatically.",
@@ -160,15 +166,20 @@ fn disk_space(node: &Observed<'_>) -> Diagnosis {
     }
     let remedy = "Delete keys or enlarge the disk before writes are refused.";
     if node.member.is_some_and(|member| member.lacks_segment_room) {
-        let free = HumanBytes(free);
+        let free = HumanBytes(free_now);
         return Some((
             Warning,
             format!("Its disk is almost full: {free} are too few for another log segment. {remedy}"),
         ));
     }
-    let used = if free < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { node.position.disk_bytes };
+    let used =
+        if free < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { node.position.disk_bytes + free_now - free };
     high_percent(used, used.saturating_add(free))?;
-    Some((Warning, format!("Its disk is almost full: {} of {} are free. {remedy}", HumanBytes(free), HumanBytes(size))))
+    let when = if free < free_now / 10 * 9 { " once compaction has rewritten its values" } else { "" };
+    Some((
+        Warning,
+        format!("Its disk is almost full: {} of {} are free{when}. {remedy}", HumanBytes(free), HumanBytes(size)),
+    ))
 }
 
 pub(super) fn divergence(node: &Observed<'_>) -> Diagnosis {

@@ -30,12 +30,14 @@
 //! | 13 | the sender's free memory, apart from passing work, in 8 bytes; absent up to 0.4.0 |
 //! | 14 | the size of the index at which the sender would have only the reserve of its memory left, in 8 bytes; absent up to 0.4.0 |
 //! | 15 | the sender's log: committed, durable and offered index (8 bytes each; 0 for no offer). During a transfer also its sender (4), last index (8), milliseconds of work (8), and whether it is connected (1) and has all records (1). Absent up to 0.4.0 |
+//! | 16 | the sender's disk space: the applied index, and then room, slack, exit, floor and tombstones as signed numbers (8 bytes each), and whether it cleans (1). Absent up to 0.5.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::handshake::{get_list, put_item};
 use crate::raft::NodeId;
 use crate::replica::retention::{LogReport, TransferReport};
+use crate::replica::room::{BYTES_MAX, SpaceReport};
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use std::sync::Arc;
 
@@ -59,6 +61,7 @@ const LINKS: u16 = 10;
 const CARRIED_MS: u16 = 11;
 const INDEX_STOP: u16 = 14;
 const LOG: u16 = 15;
+const SPACE: u16 = 16;
 /// No clock shows a later time, and sums of such times cannot overflow.
 const UNIX_MS_MAX: u64 = 1 << 48;
 
@@ -89,6 +92,8 @@ pub(crate) struct StatsExtras {
     pub(crate) links: Option<Vec<NodeId>>,
     /// The node's log when it sent the stats.
     pub(crate) log: Option<LogReport>,
+    /// The node's count of its disk space.
+    pub(crate) space: Option<SpaceReport>,
 }
 
 /// What a node reports about itself.
@@ -230,6 +235,7 @@ impl NodeStats {
                 CARRIED_MS => extras.carried_ms = Some(item.u64()?.min(UNIX_MS_MAX)),
                 LINKS => extras.links = Some(decode_members(item.rest())),
                 LOG => extras.log = Some(decode_log(item.rest())?),
+                SPACE => extras.space = Some(decode_space(&mut item)?),
                 _ => {}
             }
             Ok(())
@@ -278,6 +284,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         if let Some(report) = extras.log {
             put_item(head, LOG, &encode_log(report));
         }
+        if let Some(report) = extras.space {
+            put_item(head, SPACE, &encode_space(report));
+        }
     };
     frame::write(out, head, |_| Ok(()))
 }
@@ -314,6 +323,28 @@ fn decode_log(bytes: &[u8]) -> std::result::Result<LogReport, Malformed> {
         });
     }
     Ok(report)
+}
+
+fn encode_space(report: SpaceReport) -> Vec<u8> {
+    let mut bytes = report.applied.to_le_bytes().to_vec();
+    for size in [report.room, report.slack, report.exit, report.floor, report.tombstones] {
+        bytes.extend(size.to_le_bytes());
+    }
+    bytes.push(u8::from(report.is_cleaning));
+    bytes
+}
+
+fn decode_space(fields: &mut Fields<'_>) -> std::result::Result<SpaceReport, Malformed> {
+    let size = |fields: &mut Fields<'_>| fields.u64().map(|bits| bits.cast_signed().clamp(-BYTES_MAX, BYTES_MAX));
+    Ok(SpaceReport {
+        applied: fields.number()?,
+        room: size(fields)?,
+        slack: size(fields)?,
+        exit: size(fields)?,
+        floor: size(fields)?,
+        tombstones: size(fields)?,
+        is_cleaning: fields.flag()?,
+    })
 }
 
 fn encode_members(members: &[NodeId]) -> Vec<u8> {

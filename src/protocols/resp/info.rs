@@ -131,8 +131,7 @@ fn memory(context: &Context<'_>) -> String {
 
 /// The space that a majority of the disks has left for producers.
 fn free_disk_bytes(context: &Context<'_>) -> u64 {
-    let free = context.shared.surroundings.latest().majority_disk.free;
-    free.saturating_sub(context.shared.space.headroom_bytes.load(Relaxed))
+    context.shared.space.disks.lock().majority.above_headroom()
 }
 
 /// What `apexkv-client move` needs to know. Only a request that names this section gets it.

@@ -29,6 +29,7 @@ impl<C: Clone> Replica<C> {
             PendingRequests::refuse(&batch, &busy, true, &mut self.actions.replies);
             return;
         }
+        self.charge_cache(&batch.records);
         let deadline = Deadline::timeout_ms(self.uptime(), batch.deadline_ms);
         if let Some(refusal) = self.held.blocker().cloned() {
             self.held.push_back(HeldBatch { batch, deadline, refusal });
@@ -142,7 +143,6 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::Outdated, Busy::new(Cause::Leader, HANDOVER))
                 .counted(|all| &all.busy_no_leader));
         };
-        self.charge_removals(&batch.records);
         let records = std::mem::take(&mut batch.records);
         if let Some(fence) = fence_in(&records) {
             self.fences.raise(fence);
@@ -178,7 +178,7 @@ impl<C: Clone> Replica<C> {
         if !self.admission_control {
             self.check_backlog(records.len())?;
         }
-        self.pace_removals(records)?;
+        self.check_room(records)?;
         self.check_space(records, records.len(), || true)
     }
 

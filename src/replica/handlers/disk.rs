@@ -99,6 +99,6 @@ impl<C: Clone> Replica<C> {
         // A follower without space for one large value cannot accept the entries after it either. The leader must know
         // that.
         let refuses = !self.node.is_leader() && self.preparing.reason(self.now).is_some();
-        self.node.set_short(self.preparing.is_disk_full() || refuses);
+        self.node.set_short(self.preparing.is_disk_full() || refuses || self.is_bottleneck());
     }
 }

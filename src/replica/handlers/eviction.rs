@@ -43,6 +43,7 @@ impl<C: Clone> Replica<C> {
         // Free space would be a poor measure, because it follows only after merges.
         let mut excess = DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room);
         excess.index = excess.index.max(self.index_marks.excess(self.measured_index()));
+        excess.disk = excess.disk.max(self.account.owed_by_cache);
         (excess != DataSize::default()).then_some(excess)
     }
 
@@ -82,6 +83,9 @@ impl<C: Clone> Replica<C> {
         let Some(victims) = self.next_victims(&rules, excess) else { return };
         if self.evictor.search.has_ended {
             self.evictor.crowded_until = self.now + CROWDED_MS;
+        }
+        if !victims.is_empty() || self.evictor.search.is_exhausted {
+            self.account.owed_by_cache = 0;
         }
         if victims.is_empty() {
             if self.evictor.search.is_under_way() && !self.evictor.search.is_exhausted {

@@ -2,11 +2,15 @@
 
 use crate::raft::{EntryId, NodeId};
 use crate::replica::Replica;
+use crate::replica::disk_account::Pressure;
 use crate::replica::maintenance::PROGRESS_INTERVALS;
+use crate::replica::room::unsigned;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Completion, Discarded, Job};
 
-/// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a
+/// A node that cleans looks at its files at least this often.
+const CLEANING_CHECK_MS: u64 = 20;
+/// On a tight disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a
 /// regular segment.
 const FULL_DISK_GAIN_DIVISOR: u64 = 4;
 /// The log counts as quiet once no hint has been written for this many times `Limits::merge_look_ms`.
@@ -30,6 +34,9 @@ impl<C: Clone> Replica<C> {
         }
         self.update_vote_floor();
         self.request_hint();
+        if self.space().is_tight() && self.maintenance.is_idle() && self.gains_by_seal() && self.log.can_end_early() {
+            self.maintenance.check_at = self.now;
+        }
         self.check_files();
     }
 
@@ -42,10 +49,10 @@ impl<C: Clone> Replica<C> {
             Completion::Hinted(_) => {
                 self.maintenance.hint.running = false;
                 self.maintenance.quiet_at = self.now + QUIET_INTERVALS * self.limits.merge_look_ms;
-                if self.may_gain_space() {
+                if self.gains_by_seal() {
                     self.maintenance.reclaiming_space = true;
                 }
-                if self.maintenance.reclaiming_space || self.space().merges_eagerly() {
+                if self.space().is_tight() {
                     // Merges can do more now.
                     self.maintenance.check_at = self.now;
                     self.maintenance.merge.retry_at = self.now;
@@ -63,6 +70,15 @@ impl<C: Clone> Replica<C> {
                 self.note_merged_inputs();
                 self.maintenance.merge.running = false;
                 self.maintenance.check_at = self.now;
+            }
+            Completion::Forgotten => {
+                self.maintenance.discards = self.maintenance.discards.saturating_sub(1);
+                if self.maintenance.discards == 0 {
+                    self.maintenance.discarding_bytes = 0;
+                }
+                if self.space().is_tight() {
+                    self.maintenance.check_at = self.now;
+                }
             }
             Completion::Installed => self.on_installed(),
             Completion::Healed(ids) => {
@@ -131,29 +147,28 @@ impl<C: Clone> Replica<C> {
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;
         self.request_scrub();
         (self.maintenance.file_bytes, self.maintenance.live_bytes) = self.log.file_bytes();
-        let disk_bytes = self.log.disk_bytes();
-        self.credit_removals(self.maintenance.disk_bytes.saturating_sub(disk_bytes));
-        self.maintenance.disk_bytes = disk_bytes;
+        self.maintenance.disk_bytes = self.log.disk_bytes();
+        let counted_bytes = self.log.counted_bytes();
         self.actions.discard.add(self.log.take_unpinned());
-        self.reclaim_space();
+        // A program that embeds the replica measures no disk, and need not report the end of a removal.
+        if self.account.own.is_some() {
+            self.maintenance.discarding_bytes += counted_bytes - self.log.counted_bytes();
+        }
+        let has_deletes = self.maintenance.reclaiming_space || self.gains_by_seal() || self.log.has_many_spares();
+        self.maintenance.reclaiming_space = self.space().shortens_log(has_deletes);
         self.seal_if_quiet();
         self.update_log_release();
         self.forget_needless_merges_ahead();
         self.request_retirement();
         let are_hints_withheld = self.withholds_hints();
         self.log.set_hints_withheld(are_hints_withheld);
-        let is_eager = self.space().merges_eagerly() || self.merges_ahead_of_snapshot() || self.shrinks_snapshot();
-        if is_eager {
-            self.log.void_filter_pass();
+        let is_merging = self.request_merge();
+        if !is_merging && self.maintenance.is_idle() && self.maintenance.discarding_bytes == 0 {
+            self.unlock_garbage();
         }
-        if self.maintenance.merge.may_begin(self.now)
-            && !self.pauses_merges_for_snapshot()
-            && let Some(job) = self.log.next_merge(is_eager)
-            && !self.defer_merge(&job)
-        {
-            self.maintenance.merge.running = true;
-            self.count_merge_ahead();
-            self.actions.merge = Some(job);
+        if self.space().is_tight() && (self.is_cleaning() || self.log.has_pinned_files()) {
+            // No event says that a reader has released a file, or that a follower has caught up.
+            self.maintenance.check_at = self.maintenance.check_at.min(self.now + CLEANING_CHECK_MS);
         }
     }
 
@@ -164,7 +179,9 @@ impl<C: Clone> Replica<C> {
         }
         let needed = self.needed_log();
         let mut retain = self.limits.retain_log_bytes;
-        if self.maintenance.reclaiming_space {
+        if self.account.pressure == Pressure::Starved {
+            retain = 0;
+        } else if self.maintenance.reclaiming_space {
             retain = retain.min(self.log.least_retained());
         }
         let forced = self.log.next_retirement(0, needed.first_in_memory.max(self.maintenance.corrupt_through + 1));
@@ -205,22 +222,52 @@ impl<C: Clone> Replica<C> {
             || self.now < self.maintenance.progress_at + PROGRESS_INTERVALS * self.limits.merge_look_ms
     }
 
-    /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values
-    /// until the deletes are hinted.
-    fn may_gain_space(&self) -> bool {
-        let has_settled =
-            self.maintenance.is_idle() && self.now >= self.maintenance.progress_at + self.limits.merge_look_ms;
-        self.space().seals_early(has_settled)
-            && self.applier.store().deleted_bytes() >= self.log.usual_bytes() / FULL_DISK_GAIN_DIVISOR
+    /// Whether a tight disk should seal its last segment. Merges keep deleted values until the deletes have a hint.
+    pub(super) fn gains_by_seal(&self) -> bool {
+        if !self.space().is_tight() {
+            return false;
+        }
+        let has_many_deletes = self.applier.store().deleted_bytes() >= self.log.usual_bytes() / FULL_DISK_GAIN_DIVISOR;
+        // While a follower or a reader keeps the files, each seal would only waste the rest of a segment.
+        has_many_deletes || (self.account.pressure == Pressure::Starved && !self.keeps_files_for_others())
     }
 
-    /// On a full disk, seals the last segment early if its hint frees enough space.
-    fn reclaim_space(&mut self) {
-        if self.may_gain_space() {
-            self.seal_early();
+    /// Returns whether a merge has begun.
+    fn request_merge(&mut self) -> bool {
+        let is_tight = self.space().is_tight();
+        let is_eager = is_tight || self.merges_ahead_of_snapshot() || self.shrinks_snapshot();
+        if is_eager {
+            self.log.void_filter_pass();
         }
-        let has_deletes = self.maintenance.reclaiming_space || self.log.has_many_spares();
-        self.maintenance.reclaiming_space = self.space().shortens_log(has_deletes);
+        let awaits_discard = is_tight && self.maintenance.discarding_bytes > 0;
+        if !self.maintenance.merge.may_begin(self.now) || self.pauses_merges_for_snapshot() || awaits_discard {
+            return false;
+        }
+        let job = if is_eager { self.log.next_cleaning(self.cleaning_limits()) } else { self.log.next_merge(false) };
+        let Some(mut job) = job.filter(|job| !self.defer_merge(job)) else { return false };
+        if let Some(report) = self.space_report() {
+            job.output_bytes_max = job.output_bytes_max.min(unsigned(report.floor + report.room.max(0) / 2));
+        }
+        self.maintenance.merge.running = true;
+        self.count_merge_ahead();
+        self.actions.merge = Some(job);
+        true
+    }
+
+    /// Called when no merge gains anything. Lets merges reach the garbage that the last segment or a reader keeps.
+    fn unlock_garbage(&mut self) {
+        if self.gains_by_seal() && self.log.end_early() {
+            return;
+        }
+        if self.is_out_of_room() && !self.log.is_hint_due(self.node.commit()) {
+            self.log.revoke_pins();
+        }
+    }
+
+    /// Whether removals lack room, and no commit waits for a snapshot of this node.
+    pub(super) fn is_out_of_room(&self) -> bool {
+        let lacks_room = self.space_report().is_some_and(|report| report.room < report.slack.min(report.exit / 2));
+        lacks_room && self.has_working_majority()
     }
 
     /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node

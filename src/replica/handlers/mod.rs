@@ -10,7 +10,9 @@
 //! | `read_only.rs` | which writes a read-only cluster refuses |
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
-//! | `headroom.rs` | which writes may use the last space |
+//! | `headroom.rs` | the state of the disks and the index; which writes may use the last of the index |
+//! | `own_room.rs` | counts this node's disk space |
+//! | `room.rs` | which entries the disks have room for |
 //! | `removers.rs` | when expiry, garbage collection and eviction may propose |
 //! | `eviction.rs` | evicts cache entries, and holds writes meanwhile |
 //! | `apply.rs` | applying committed entries, and replying |
@@ -42,6 +44,7 @@ mod lateness;
 mod log_release;
 mod maintenance;
 mod orphans;
+mod own_room;
 mod peers;
 mod preparing;
 mod read_lease;
@@ -50,6 +53,7 @@ mod reads;
 mod removers;
 mod restart;
 mod retention;
+mod room;
 mod snapshot_merges;
 mod snapshots;
 mod time;

@@ -42,7 +42,7 @@ impl<C: Clone> Replica<C> {
         // The entry must not need an oversized segment.
         limits.bytes = limits.bytes.min(self.log.usual_bytes() as usize / 4);
         let fits_all = !space.removes_small_orphans_first()
-            && self.applier.store().orphaned_elements() * REMOVAL_BYTES < space.free_bytes();
+            && self.applier.store().orphaned_elements() * REMOVAL_BYTES < space.room;
         if fits_all {
             self.collector.end_pass();
         }
@@ -52,9 +52,9 @@ impl<C: Clone> Replica<C> {
         if !removals.is_empty() {
             return Some(removals);
         }
-        // Clients get the last of the credit.
-        let lacks_credit = self.merges_set_the_pace() && self.headroom.removal_credit < self.log.usual_bytes() / 4;
-        if lacks_credit || (space.needs_small_removals() && !self.maintenance.is_idle()) {
+        // Clients get the last of the room.
+        let is_low = space.needs_small_removals() || space.room < self.log.usual_bytes() / 4;
+        if is_low && !self.maintenance.is_idle() {
             self.removers[Removal::Orphans].pause(self.now);
             return None;
         }

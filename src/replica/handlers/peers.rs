@@ -39,6 +39,7 @@ impl<C: Clone> Replica<C> {
         let Some(plan) = plan else { return };
         if let Some(from) = plan.truncate_from {
             self.log.truncate(from);
+            self.account.costs.clear();
             self.applier.truncate(from);
         }
         let mut skip = 0;

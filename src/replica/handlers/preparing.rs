@@ -11,7 +11,7 @@ use crate::storage::log::LogSpace;
 use crate::storage::log::spare::{Purpose, REMOVAL_MAX};
 
 /// A follower that is behind and has accepted no entry for this many ticks no longer holds up deletes on full disks.
-const GIVEN_UP_TICKS: u32 = 5_000;
+pub(super) const GIVEN_UP_TICKS: u32 = 5_000;
 /// Once the disks have been full for this long, only small deletes still wait for space. Others would hold them up.
 const PASSING_MS: u64 = 10_000;
 
@@ -93,6 +93,13 @@ impl<C: Clone> Replica<C> {
         Err(refusal(awaits_spare || self.awaits_headroom(records, true), Busy::new(Cause::Disk, TOO_MANY_DELETES)))
     }
 
+    /// Whether this node's disk takes the delete of a key, now or after its cleaning.
+    pub(super) fn takes_small_removals(&self) -> bool {
+        !self.preparing.is_disk_full()
+            || self.log.spare_takes(REMOVAL_MAX / 8, Purpose::Remove, false)
+            || self.is_freeing_space()
+    }
+
     /// Checks whether these records may be proposed although too few nodes have free space and a working disk.
     fn check_despite_obstruction(&mut self, records: &[u8], removes: bool) -> Result<(), WriteRefusal> {
         let may_remove = removes && !self.node.is_obstructed(true);
@@ -112,7 +119,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Whether full disks take these deletes as soon as they have dealt with the earlier ones.
-    fn is_small_removal(&self, records: &[u8]) -> bool {
+    pub(super) fn is_small_removal(&self, records: &[u8]) -> bool {
         records.len() as u64 <= self.log.half_spare() && !self.is_too_long_for_followers(records)
     }
 
@@ -147,6 +154,9 @@ impl<C: Clone> Replica<C> {
         let staged = self.log.staged_bytes();
         let bytes = records.len();
         let continues = first > self.node.last().index;
+        if continues && self.postpones_append(records) {
+            return false;
+        }
         let space = if continues { self.log.room(bytes) } else { self.log.room_after_truncation(bytes) };
         self.preparing.note_space(space);
         let has_room = space == LogSpace::Yes;

@@ -12,6 +12,8 @@
 
 use crate::raft::NodeId;
 use crate::replica::Replica;
+use crate::replica::disk_account::Pressure;
+use crate::replica::handlers::preparing::GIVEN_UP_TICKS;
 use crate::replica::maintenance::HistoryBudget;
 use crate::replica::retention::{LogReport, MemberLog, RESTART_MS, Refill};
 
@@ -110,15 +112,21 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// The leader's minimum for a lagging member. On a full disk with many spare segments, it lasts only for a restart.
+    /// The leader's minimum for a lagging member. On a tight disk it lasts only for a restart, and on a starved disk
+    /// only while the member advances.
     fn needed_by_follower(&self, peer: NodeId) -> Option<u64> {
         let contact = self.node.contact(peer)?;
         let next = contact.matched + 1;
         let is_recent = u64::from(contact.still) < RESTART_MS;
         let can_catch_up = next >= self.log.first() || (contact.matched == 0 && is_recent);
-        let is_crowded = self.maintenance.reclaiming_space && self.log.has_many_spares();
+        let has_many_spares = self.maintenance.reclaiming_space && self.log.has_many_spares();
+        let has_given_up = match self.account.pressure {
+            Pressure::Starved => contact.still >= GIVEN_UP_TICKS && self.has_working_majority(),
+            Pressure::Tight => !is_recent,
+            Pressure::None => has_many_spares && !is_recent,
+        };
         let is_short = self.log_bytes_without_history(next) <= self.lagging_bytes();
-        (can_catch_up && is_short && (!is_crowded || is_recent)).then_some(next)
+        (can_catch_up && is_short && !has_given_up).then_some(next)
     }
 
     fn needed_by_lagging(&self, member: &MemberLog) -> Option<u64> {
@@ -133,7 +141,7 @@ impl<C: Clone> Replica<C> {
         let refill = member.refill?;
         let is_sending = self.snapshots.is_sending_to(peer);
         let next = if is_sending { refill.last + 1 } else { member.next_entry_after(refill) };
-        if next < self.log.first() || self.preparing.is_disk_full() {
+        if next < self.log.first() || self.preparing.is_disk_full() || self.is_out_of_room() {
             return None;
         }
         let least_bytes = self.refill_bytes(refill);

@@ -221,7 +221,6 @@ impl<C: Clone> Replica<C> {
     pub(super) fn propose_own(&mut self, records: Vec<u8>, count: u64) -> Result<EntryId, Busy> {
         self.admit_own(&records).map_err(|refusal| refusal.busy)?;
         let first = self.node.propose(count).ok_or_else(|| Busy::new(Cause::Leader, HANDOVER))?;
-        self.charge_removals(&records);
         self.stage_proposals(records, first, count);
         Ok(first)
     }

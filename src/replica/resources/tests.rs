@@ -6,10 +6,11 @@ fn voter(free: u64, file_bytes: u64) -> VoterResources {
 
 #[test]
 fn the_disk_of_a_learner_does_not_count() {
-    let mut cluster = ClusterResources { own: Some(voter(900, 1)), peers: vec![voter(100, 1), voter(500, 1)] };
-    assert_eq!(cluster.majority_disk().free, 500);
-    cluster.own = None;
-    assert_eq!(cluster.majority_disk().free, 100);
+    for (own, expected) in [(Some(voter(900, 1)), 501), (None, 101)] {
+        let mut room = DiskRoom::default();
+        room.sample(&ClusterResources { own, peers: vec![voter(100, 1), voter(500, 1)] });
+        assert_eq!(room.bytes(), Some(expected));
+    }
 }
 
 #[test]

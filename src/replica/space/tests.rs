@@ -7,6 +7,8 @@ const fn disk(free: u64) -> DiskLevel {
 const AMPLE: Space = Space {
     own: disk(160),
     majority: disk(80),
+    room: 80,
+    is_count_tight: false,
     segment_bytes: 10,
     is_own_disk_full: false,
     merges_lack_room: false,
@@ -28,11 +30,9 @@ fn consequences(space: Space) -> String {
         ("disk-shares", space.rations_disks()),
         ("hold", space.holds_values_after_eviction()),
         ("small", space.needs_small_removals()),
-        ("pace", space.paces_removals()),
         ("orphans", space.removes_small_orphans_first()),
-        ("merge", space.merges_eagerly()),
+        ("merge", space.is_tight()),
         ("log", space.shortens_log(false)),
-        ("seal", space.seals_early(false)),
         ("history", space.shortens_history(0)),
     ];
     let names: Vec<&str> = answers.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect();
@@ -46,20 +46,20 @@ fn each_shortage_has_its_consequences() {
         (Space { own: disk(159), ..AMPLE }, "history"),
         (Space { own: disk(79), ..AMPLE }, "hold history"),
         (Space { own: disk(40), majority: disk(40), ..AMPLE }, "accounting hold history"),
-        (Space { own: disk(39), ..AMPLE }, "hold orphans merge log history"),
+        (Space { own: disk(39), is_count_tight: true, ..AMPLE }, "hold orphans merge log history"),
         (Space { majority: disk(79), ..AMPLE }, "accounting"),
         (Space { majority: disk(39), ..AMPLE }, "accounting no-producers disk-shares orphans"),
         (
-            Space { own: disk(39), majority: disk(39), ..AMPLE },
-            "accounting no-producers disk-shares hold pace orphans merge log history",
+            Space { own: disk(39), is_count_tight: true, majority: disk(39), ..AMPLE },
+            "accounting no-producers disk-shares hold orphans merge log history",
         ),
-        (Space { merges_lack_room: true, ..AMPLE }, "seal history"),
-        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge seal history"),
+        (Space { merges_lack_room: true, ..AMPLE }, "merge history"),
+        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge history"),
         (
             Space { is_own_disk_full: true, leads_full_voter: true, ..AMPLE },
-            "accounting only-removals no-producers small orphans merge seal history",
+            "accounting only-removals no-producers small orphans merge history",
         ),
-        (Space { is_own_disk_full: true, own: disk(159), ..AMPLE }, "small orphans merge log seal history"),
+        (Space { is_own_disk_full: true, own: disk(159), ..AMPLE }, "small orphans merge log history"),
         (Space { leads_full_voter: true, ..AMPLE }, ""),
         (Space { is_obstructed: true, ..AMPLE }, "small orphans"),
         (
@@ -77,11 +77,10 @@ fn each_shortage_has_its_consequences() {
 }
 
 #[test]
-fn deletes_and_idle_merges_matter_only_in_a_shortage() {
-    assert!(!AMPLE.shortens_log(true) && !AMPLE.seals_early(true));
+fn deletes_shorten_the_log_only_in_a_shortage() {
+    assert!(!AMPLE.shortens_log(true));
     let without_headroom = Space { own: DiskLevel { free: 0, headroom: 0 }, is_own_disk_full: true, ..AMPLE };
     assert!(without_headroom.shortens_log(true) && !without_headroom.shortens_log(false));
-    assert!(Space { own: disk(39), ..AMPLE }.seals_early(true));
 }
 
 #[test]

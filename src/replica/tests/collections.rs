@@ -1,13 +1,12 @@
 //! Tests of garbage collection and of large entries, on a sole voter at feature level 4.
 
 use super::*;
-use crate::replica::headroom::DiskSpace;
-use crate::storage::files::record::{MAX_OPERATIONS_LEVEL_2, Op, TypedPut, bind_index, encode_ops};
+use crate::storage::files::record::{Op, RecordLimits, TypedPut, bind_index, encode_ops};
 use crate::storage::files::reserved::{NEVER, element_prefix};
 use crate::storage::files::value_type::{ValueKind, ValueType};
 
 /// More operations than feature level 2 allows.
-const MANY: u32 = MAX_OPERATIONS_LEVEL_2 as u32 + 100;
+const MANY: u32 = RecordLimits::LEVEL_2.operations as u32 + 100;
 
 pub(super) fn upgraded(limits: Limits) -> Alone {
     let mut alone = Alone::new(limits);
@@ -238,17 +237,4 @@ fn a_large_write_gets_more_time_before_the_disk_counts_as_slow() {
     assert!(alone.replica.node().may_campaign());
     alone.replica.tick(20);
     assert!(!alone.replica.node().may_campaign());
-}
-
-#[test]
-fn only_an_entry_of_level_3_needs_four_times_its_size_free_on_the_leader_and_a_majority() {
-    let mut alone = upgraded(Limits { apply_turn: u64::MAX, ..Limits::default() });
-    let ops = vec![Op::from(Operation::Present { key: b"k" }); MAX_OPERATIONS_LEVEL_2 + 1];
-    let enough = DiskSpace { free: 4 * record(&ops).len() as u64, size: 16 << 20 };
-    let low = DiskSpace { free: enough.free - 100, ..enough };
-    for (own, majority, is_refused) in [(enough, enough, false), (low, enough, true), (enough, low, true)] {
-        alone.set_disk_space(own, majority);
-        assert_eq!(matches!(alone.write_record(record(&ops)), Outcome::Busy(_)), is_refused);
-    }
-    assert!(matches!(alone.write_record(record(&ops[1..])), Outcome::Refused { .. }));
 }

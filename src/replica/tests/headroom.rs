@@ -53,23 +53,20 @@ fn on_a_full_disk() -> Alone {
 #[test]
 fn a_disk_refuses_producers_first_and_then_bookkeeping() {
     let mut alone = upgraded(Limits::default());
-    alone.set_disk_space(LOW, LOW);
+    alone.set_disk_space(LOW);
     assert!(alone.replica.space().rules().needs_accounting);
     assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
     let set = Op::from(Operation::SetWithLife { key: b"lock", value: b"", life: 1 << 40 });
     assert!(!alone.admits(record(&[set])));
     assert!(alone.admits(record(&[Operation::Check { key: b"lock", version: 0 }.into(), set])));
 
-    assert!(alone.admits(noted(Accumulating, b"job", 300_000)));
+    alone.set_disk_space(DiskSpace { free: 600_000, ..LOW });
     assert_eq!(alone.admitted(), [Consuming, Bookkeeping]);
-    assert!(alone.admits(noted(Bookkeeping, b"job", 600_000)));
-    alone.set_disk_space(LOW, LOW);
+    alone.set_disk_space(DiskSpace { free: 300_000, ..LOW });
     assert_eq!(alone.admitted(), [Consuming]);
     assert!(alone.admits(removal(5_000)));
-    assert!(alone.admits(noted(Consuming, b"job", 0)));
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
 
-    alone.set_disk_space(LOW, AMPLE);
+    alone.set_disk_space(AMPLE);
     assert_eq!(alone.admitted(), ALL);
 }
 
@@ -84,10 +81,10 @@ fn the_best_majority_of_the_disks_counts() {
 fn before_the_upgrade_only_the_flag_gives_a_disk_headroom() {
     let mut alone = Alone::new(Limits::default());
     alone.lead();
-    alone.set_disk_space(LOW, LOW);
+    alone.set_disk_space(LOW);
     assert_eq!(alone.admitted(), ALL);
     alone.replica.headroom.configured_bytes = Some(1 << 20);
-    alone.set_disk_space(LOW, LOW);
+    alone.set_disk_space(LOW);
     assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
 }
 
@@ -102,39 +99,13 @@ fn the_index_may_exceed_its_limit_by_a_twentieth_for_consumers() {
 }
 
 #[test]
-fn in_the_headroom_deletes_do_not_outrun_a_merge() {
-    let mut alone = upgraded(Limits::default());
-    assert!(alone.admits(noted(Producing, b"k", 1)));
-    alone.set_disk_space(LOW, LOW);
-    assert!(alone.admits(removal(300_000)));
-    alone.replica.maintenance.merge.running = true;
-    alone.request(vec![Request::Write { slot: 0 }], record(&[Operation::Remove { key: b"k" }.into()]));
-    assert!(alone.replies_of_turns(10).is_empty());
-    alone.replica.credit_removals(1_000);
-    alone.replies_of_turns(10);
-    assert!(!alone.has(b"k"));
-}
-
-#[test]
-fn deletes_are_not_paced_while_a_majority_has_space() {
-    let mut alone = upgraded(Limits::default());
-    assert!(alone.admits(noted(Producing, b"k", 1)));
-    alone.set_disk_space(LOW, AMPLE);
-    assert!(alone.admits(removal(300_000)));
-    alone.replica.maintenance.merge.running = true;
-    alone.request(vec![Request::Write { slot: 0 }], record(&[Operation::Remove { key: b"k" }.into()]));
-    alone.replies_of_turns(10);
-    assert!(!alone.has(b"k"));
-}
-
-#[test]
 fn space_counts_as_short_before_the_first_refusal() {
     let mut alone = upgraded(Limits::default());
     assert_eq!(alone.admitted(), ALL);
     assert!(!alone.replica.space().rules().needs_accounting);
-    alone.set_disk_space(AMPLE, AMPLE);
+    alone.set_disk_space(AMPLE);
     assert!(alone.replica.space().rules().needs_accounting);
-    alone.set_disk_space(AMPLE, DiskSpace { free: 2 << 20, ..AMPLE });
+    alone.set_disk_space(DiskSpace { free: 2 << 20, ..AMPLE });
     assert!(!alone.replica.space().rules().needs_accounting);
     alone.replica.limits.index_bytes = alone.replica.applier.index_bytes() * 103 / 100;
     assert!(alone.replica.space().rules().needs_accounting);
@@ -154,14 +125,14 @@ fn deletes_on_a_full_disk_wait_for_the_next_spare_segment() {
 fn a_consumer_waits_for_a_full_disk_only_while_it_may_free_space() {
     let mut alone = upgraded(Limits::default());
     alone.disk.set_free_bytes(Some(0));
-    alone.set_disk_space(LOW, LOW);
+    alone.set_disk_space(AMPLE);
     // These fill the two segments that are ready.
     assert!((0..2).all(|key| alone.admits(noted(Consuming, &[key], 900_000))));
     alone.request(vec![Request::Write { slot: 0 }], noted(Consuming, b"job", 900_000));
     alone.pass(10);
     assert!(!alone.has(b"job"));
     alone.disk.set_free_bytes(Some(3 << 20));
-    alone.set_disk_space(AMPLE, LOW);
+    alone.set_disk_space(DiskSpace { free: 3 << 20, ..AMPLE });
     alone.pass(10);
     assert!(alone.has(b"job"));
 
@@ -193,7 +164,7 @@ fn on_a_low_disk_the_oldest_elements_of_a_large_orphan_go_first() {
         ops.push(head(b"k", 1, false));
         assert!(alone.admits(record(&ops)));
     }
-    alone.set_disk_space(LOW, LOW);
+    alone.set_disk_space(LOW);
     assert!(alone.admits(record(&[Operation::Remove { key: b"k" }.into()])));
     for _ in 0..1_000 {
         alone.pass(1);
@@ -209,7 +180,7 @@ fn on_a_low_disk_the_oldest_elements_of_a_large_orphan_go_first() {
 #[test]
 fn a_full_disk_that_measures_more_than_its_headroom_gives_up_its_retained_log() {
     let mut alone = upgraded(Limits { retain_log_bytes: u64::MAX, ..Limits::default() });
-    alone.set_disk_space(AMPLE, AMPLE);
+    alone.set_disk_space(AMPLE);
     for _ in 0..10 {
         assert!(alone.admits(noted(Producing, b"k", 900_000)));
     }

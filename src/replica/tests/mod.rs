@@ -12,6 +12,7 @@ mod listed;
 mod quiet;
 mod read_leases;
 mod resumptions;
+mod room;
 
 use super::*;
 use crate::raft::{NodeId, Settings};
@@ -36,8 +37,9 @@ impl Alone {
         Alone::of_cluster(1, learners, Settings::default(), limits)
     }
 
-    fn set_disk_space(&mut self, own_disk: DiskSpace, majority_disk: DiskSpace) {
-        self.replica.set_surroundings(Surroundings { own_disk, majority_disk, ..Surroundings::default() });
+    /// Reports only the free space, as a node does that counts nothing.
+    fn set_disk_space(&mut self, own_disk: DiskSpace) {
+        self.replica.set_surroundings(Surroundings { own_disk, ..Surroundings::default() });
     }
 
     fn lead(&mut self) {

@@ -1,8 +1,9 @@
 //! The state of space, as the Raft thread publishes it to the request path.
 
 use crate::replica::hold::Obstacle;
-use crate::replica::space::SpaceRules;
+use crate::replica::space::{DiskFigures, SpaceRules};
 use crate::service::budgets::senders::Senders;
+use crate::storage::log::spare::REMOVAL_MAX;
 use parking_lot::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
@@ -13,8 +14,8 @@ const FORBIDS_NEW_PIECES: u8 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct PublishedSpace {
-    /// The size of the headroom on this node's disk.
-    pub(crate) headroom_bytes: AtomicU64,
+    /// The Raft thread takes the lock, so others hold it only for a copy.
+    pub(crate) disks: Mutex<DiskFigures>,
     /// This node's disk has no room for a further log segment.
     pub(crate) lacks_segment_room: AtomicBool,
     /// The bits of the [`SpaceRules`].
@@ -33,6 +34,11 @@ pub(crate) struct PublishedSpace {
 }
 
 impl PublishedSpace {
+    /// Whether the disks may lack the room for so many bytes of records, even after cleaning.
+    pub(crate) fn may_refuse(&self, record_bytes: usize) -> bool {
+        record_bytes > REMOVAL_MAX && record_bytes as u64 > self.disks.lock().entry_bytes_max
+    }
+
     pub(crate) fn rules(&self) -> SpaceRules {
         let bits = self.rules.load(Relaxed);
         SpaceRules {

@@ -74,6 +74,8 @@ impl SnapshotMaker {
 
     /// Measures this node's room for a snapshot that lies in `files` files on its sender.
     pub(crate) fn room_for(&self, size: SnapshotSize, files: u32) -> SnapshotRoom {
+        // Ignore errors: the measurement below shows the result.
+        let _ = self.reserve.hold_extra(0);
         // This node may cut the records into shorter files than the sender.
         let file_bytes = self.file_bytes_for(size.record_bytes);
         let by_records = size.record_bytes / file_bytes;

@@ -36,8 +36,8 @@ impl Merger {
 
 impl Log {
     /// Returns the next job of the running sweep, or of a new one if that is due.
-    pub(super) fn next_sweep_job(&mut self, full: bool) -> Option<MergeJob> {
-        if let Some(job) = self.next_sweep_merge(full) {
+    pub(super) fn next_sweep_job(&mut self) -> Option<MergeJob> {
+        if let Some(job) = self.next_sweep_merge() {
             return Some(job);
         }
         self.merging.sweep.phase = SweepPhase::Idle;
@@ -50,10 +50,10 @@ impl Log {
         if !self.is_sweep_due(count, bytes) {
             return None;
         }
-        if self.sweeps_exactly(full) {
+        if self.sweeps_exactly() {
             let phase = SweepPhase::Merging { filter: None };
             self.merging.sweep = SweepState { phase, pending, kept_bytes: 0, freed_bytes: 0 };
-            return self.next_sweep_merge(full);
+            return self.next_sweep_merge();
         }
         let is_void = Arc::new(AtomicBool::new(false));
         let phase = SweepPhase::Passing { is_void: Arc::clone(&is_void) };
@@ -68,9 +68,8 @@ impl Log {
         Some(MergeJob { pass: Some(pass), ..self.job_without_files() })
     }
 
-    /// A low disk cannot wait for a pass.
-    fn sweeps_exactly(&self, full: bool) -> bool {
-        full || self.files.len() <= self.sizing.exact_check_files_max()
+    fn sweeps_exactly(&self) -> bool {
+        self.files.len() <= self.sizing.exact_check_files_max()
     }
 
     /// Leaves out the files that are about to be merged for their garbage, and those that a snapshot or the history pins.
@@ -113,19 +112,17 @@ impl Log {
         (outside + in_log).saturating_sub(self.store.index_entries()).min(outside)
     }
 
-    fn next_sweep_merge(&self, full: bool) -> Option<MergeJob> {
+    fn next_sweep_merge(&self) -> Option<MergeJob> {
         let sweep = &self.merging.sweep;
         let SweepPhase::Merging { filter } = &sweep.phase else { return None };
-        if filter.is_none() && !self.sweeps_exactly(full) {
+        if filter.is_none() && !self.sweeps_exactly() {
             return None;
         }
         let mut files = self.files_to_sweep();
         files.retain(|it| sweep.pending.contains(&it.file.segment.id()));
-        // Most tombstones will go, so a disk with space takes several times as many as it could copy.
-        let divisor = if full { 1 } else { 4 };
-        let picks =
-            files.iter().map(|it| (it.live_bytes + it.file.counts.deletion_bytes / divisor, it.file.segment.id()));
-        self.merge_of(&take_within(picks, self.merge_budget(full)), filter.is_none())
+        // Most tombstones will go, so a merge takes several times as many as it could copy.
+        let picks = files.iter().map(|it| (it.live_bytes + it.file.counts.deletion_bytes / 4, it.file.segment.id()));
+        self.merge_of(&take_within(picks, self.merge_budget()), filter.is_none())
     }
 
     /// Ends a running pass, because a low disk or a snapshot waits for the merger.

@@ -2,8 +2,8 @@
 //!
 //! The executor notes it in the unsealed header. Sealing overwrites the note, so it never reaches a log.
 
-use crate::storage::files::record::{self, Change, Op, Operation};
-use crate::storage::files::reserved::{SETTINGS, is_reserved};
+use crate::storage::files::record::{self, Op, Operation};
+use crate::storage::files::reserved::{SETTINGS, USERS, is_reserved};
 
 /// The note is in the last byte of the header's CRC.
 const NOTE_AT: usize = record::HEADER_BYTES - 1;
@@ -11,8 +11,6 @@ const NOTE_AT: usize = record::HEADER_BYTES - 1;
 const UPKEEP: u8 = 0x80;
 /// A longer record holds data, and not just a lock or a lease.
 const LOCK_BYTES_MAX: usize = 1024;
-/// A removal is this much longer in a hint than in the log.
-const HINT_EXTRA_BYTES: usize = 15;
 
 /// The greatest is refused first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,17 +80,9 @@ pub(crate) fn only_publish(records: &[u8]) -> bool {
     all().all(|op| op.effect().is_none()) && all().any(|op| matches!(op, Op::Message { .. } | Op::Events([_, ..])))
 }
 
-/// Whether these records change no keys but cluster settings.
+/// Whether these records change no keys but cluster settings and users. An admin needs both to stop a producer.
 pub(crate) fn only_change_settings(records: &[u8]) -> bool {
-    record::split(records).flat_map(ops).all(|op| op.effect().is_none() || op.key().starts_with(SETTINGS))
-}
-
-/// About the bytes that the removals in these records take, in the log and in a hint.
-pub(crate) fn removal_cost(records: &[u8]) -> u64 {
-    let mut all = record::split(records).flat_map(ops);
-    let first = all.by_ref().take(record::MAX_OPERATIONS);
-    let removals = first.filter(|op| op.untyped().change() == Some(Change::Removed));
-    let cost: usize = removals.map(|op| 2 * op.bytes() + HINT_EXTRA_BYTES).sum();
-    // The Raft thread has no time for the others.
-    if all.next().is_some() { 2 * records.len() as u64 } else { cost as u64 }
+    record::split(records)
+        .flat_map(ops)
+        .all(|op| op.effect().is_none() || op.key().starts_with(SETTINGS) || op.key().starts_with(USERS))
 }

@@ -182,6 +182,7 @@ fn take_effect(
         // A transaction created the key and removed it again. WATCH must notice that.
         PendingAction::Expire { version: 0 } => {
             state.note_removal(key, entry.id.index);
+            state.count_tombstone(key);
             return 0;
         }
         PendingAction::Delete | PendingAction::Remove | PendingAction::Expire { .. } => None,

@@ -53,11 +53,7 @@ impl LogSegment {
 
     /// The segment as a [`ValueFile`].
     pub(in crate::storage) fn file(&self) -> ValueFile {
-        ValueFile {
-            removal_bytes: self.counts.deletion_bytes,
-            counts: self.counts,
-            ..ValueFile::new(Arc::clone(&self.segment), self.extent())
-        }
+        ValueFile { counts: self.counts, ..ValueFile::new(Arc::clone(&self.segment), self.extent()) }
     }
 
     /// The range of its entries and their end offset. The segment must not be empty.

@@ -103,14 +103,23 @@ impl Log {
     /// Seals the last segment before it is full, so that a hint can cover its deletions. Returns whether that was
     /// possible: there must be a segment to continue in, and all earlier segments must have hints.
     pub fn end_early(&mut self) -> bool {
+        self.can_end_early() && self.seal_active()
+    }
+
+    /// Whether [`Log::end_early`] would seal a segment.
+    pub(crate) fn can_end_early(&self) -> bool {
         let earlier_hinted = self.segments.iter().rev().nth(1).is_none_or(|before| before.hinted);
-        earlier_hinted && self.seal_active()
+        earlier_hinted && self.can_seal_active()
+    }
+
+    fn can_seal_active(&self) -> bool {
+        let holds_entries = self.active_segment().is_some_and(|active| !active.offsets.is_empty());
+        holds_entries && (!self.prepared.is_empty() || self.may_start_spare())
     }
 
     /// Seals the last segment if it has entries, and there is one to continue in. Returns whether it did.
     pub(crate) fn seal_active(&mut self) -> bool {
-        let holds_entries = self.active_segment().is_some_and(|active| !active.offsets.is_empty());
-        if !holds_entries || (self.prepared.is_empty() && !self.may_start_spare()) {
+        if !self.can_seal_active() {
             return false;
         }
         self.close_batch();

@@ -29,6 +29,13 @@ impl Log {
         holder.sealed.map(|_| holder.next() - 1)
     }
 
+    /// Whether a segment without a hint takes no more entries, and ends at or before `commit`.
+    pub(crate) fn is_hint_due(&self, commit: u64) -> bool {
+        let position = self.segments.partition_point(|holder| holder.hinted);
+        let is_active = self.active && position + 1 == self.segments.len();
+        !is_active && self.segments.get(position).is_some_and(|holder| holder.next() - 1 <= commit)
+    }
+
     /// For each dropped file that the history pins, the last revision that does so.
     pub(crate) fn pinning_revisions(&self) -> impl Iterator<Item = u64> {
         self.merging.history_pins.iter().map(|pin| pin.revision)

@@ -238,7 +238,7 @@ impl UnopenedLog {
         writer.listed.publish(&writer.manifest);
         let growth = Arc::new(Growth::new(options, sizing));
         growth.set_store(store_size(&segments, sorted.files.iter()));
-        let reserve = Reserve::open(Arc::clone(&disk), |found| growth.first_reserve(found))?;
+        let reserve = Reserve::open(Arc::clone(&disk), !sizing.has_fixed_reserve, |found| growth.first_reserve(found))?;
         let segment_bytes = sizing.segment_bytes(options.segment_bytes);
         let capacity = |length: u64| length.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES);
         let mut log = Log {
@@ -260,6 +260,7 @@ impl UnopenedLog {
             files: sorted.files.into_iter().map(|file| (file.segment.id(), file)).collect(),
             merging: MergeState::default(),
             dropped: Vec::new(),
+            counted: Default::default(),
             active,
             needs_closing_batch: needs_closing_batch && active,
             durable: last.index,
@@ -271,6 +272,7 @@ impl UnopenedLog {
             stage: Stage::default(),
         };
         log.follow_growth();
+        log.recount_files();
         for segment in sorted.prepared {
             log.add_prepared(segment);
         }
@@ -401,11 +403,8 @@ fn load_hints(
     let mut loaded = LoadedHints { logs: Vec::new(), counts: Vec::new(), last_batch: 0 };
     for file in &mut sorted.files {
         let hint = file.hint(disk)?;
-        let tombstone_bytes = hint.tombstone_bytes();
         if file.segment.header().data {
-            file.tombstone_bytes = tombstone_bytes;
-        } else if tombstone_bytes > 0 {
-            file.removal_bytes = hint.counts.deletion_bytes;
+            file.tombstone_bytes = hint.tombstone_bytes();
         }
         file.counts = hint.counts;
         file.segment.publish_written(batch::align(file.end));

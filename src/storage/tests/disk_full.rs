@@ -334,16 +334,17 @@ fn a_disk_without_any_space_merges_the_files_whose_deletions_have_hints() {
         for attempt in 0.. {
             assert!(attempt < 40, "no merge fits");
             let job = engine.log.next_merge(true).expect("most files are garbage");
-            if engine.merger.merge(&job, &mut |_| {}).is_ok() {
-                break;
+            match engine.merger.merge(&job, &mut |_| {}) {
+                Ok(declined) if declined.is_pass() => engine.log.merged(&declined),
+                Ok(_) => break,
+                Err(_) => engine.log.merge_had_no_room(),
             }
-            engine.log.merge_had_no_room();
         }
     }
 }
 
 #[test]
-fn scattered_deletions_free_space_and_values_are_merged_before_their_tombstones() {
+fn scattered_deletions_free_space_and_then_their_tombstones_go() {
     const BYTES: u64 = 256 << 10;
     let device = SimulatedDisk::new(1);
     let mut engine = Engine::open_with(device.boot(), BYTES).expect("opened");
@@ -381,18 +382,23 @@ fn scattered_deletions_free_space_and_values_are_merged_before_their_tombstones(
         |job: &MergeJob| job.inputs.iter().filter(|input| input.segment.length() == spare_length(BYTES)).count();
     let usual = engine.log.next_merge(false).expect("tombstones take little of their segments");
     assert_eq!(spares(&usual), usual.inputs.len(), "one value of a hundred was removed");
+    drop(usual);
 
     let (before, _) = engine.log.file_bytes();
-    let mut order = Vec::new();
     while let Some(job) = engine.log.next_merge(true) {
-        order.push(spares(&job) > 0);
+        let counted = engine.log.counted_bytes();
         let merged = engine.merger.merge(&job, &mut |_| {}).expect("there is space");
         let completion = engine.writer.run(Job::Merge(merged)).expect("named");
         engine.log.completed(&completion);
         drop((job, completion));
         engine.discard().expect("removed");
+        assert!(engine.log.counted_bytes() <= counted, "a merge of a full disk takes space");
     }
-    assert!(order.len() > 5 && order.is_sorted(), "merges with tombstones among their inputs: {order:?}");
+    assert!(
+        engine.log.files.values().all(|file| file.counts.deletion_bytes <= file.end / 256),
+        "{:?}",
+        engine.log.files
+    );
     let (after, _) = engine.log.file_bytes();
     assert!(after + 10 * 2000 < before, "{before} bytes became {after}");
 }
@@ -416,7 +422,7 @@ fn on_a_full_disk_obsolete_tombstones_do_not_wait_for_every_little_gain() {
     engine.apply();
     while engine.hint().expect("hinted") {}
     while engine.retire(0).expect("retired") {}
-    let tombstones = |log: &Log| log.files.values().map(|file| file.tombstone_bytes + file.removal_bytes).sum::<u64>();
+    let tombstones = |log: &Log| log.files.values().map(|file| file.counts.deletion_bytes).sum::<u64>();
     let before = tombstones(&engine.log);
     let contents = engine.contents();
     for _ in 0..40 {

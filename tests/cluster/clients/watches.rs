@@ -270,8 +270,12 @@ fn a_full_disk_reclaims_the_space_of_deleted_values_while_they_are_watched() {
     let (node, value) = (&cluster.nodes[0], [7; 100_000]);
     let (mut client, mut watcher, mut count) = (cluster.client(Duration::from_secs(1)), Watcher::at(node), 0);
     watcher.watch(1, b"", WATCH_KEYS_ONLY, 0);
-    while node.wait_status("answers", |_| true).0["no_room"].is_null() {
-        count += u8::from(client.set(&[count], &value).is_ok());
+    loop {
+        match client.set(&[count], &value) {
+            Ok(_) => count += 1,
+            Err(error) if format!("{error:?}").contains("enlarge the disk") => break,
+            Err(_) => {}
+        }
         if count == 60 {
             disk.fill_if_simulated();
         }

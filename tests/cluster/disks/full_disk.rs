@@ -44,7 +44,7 @@ fn assert_reserve(node: &Node) {
 fn write_until_handover(node: &Node, ledger: &mut Ledger) {
     let (mut connection, deadline) = (node.connect(), Instant::now() + TIMEOUT);
     for number in 0_u64.. {
-        let key = format!("until full {}", number % 50).into_bytes();
+        let key = format!("until full {number}").into_bytes();
         let value = vec![number as u8; VALUE];
         connection.request(Command::Set, &key, &[&value], deadline).expect("the connection is open");
         let response = connection.receive(deadline).expect("an answer");
@@ -62,15 +62,15 @@ fn write_until_handover(node: &Node, ledger: &mut Ledger) {
     }
 }
 
-fn wait_disk_full(node: &Node) -> String {
-    node.wait_status("has a full disk", |status| !status.0["no_room"].is_null()).text("no_room").to_owned()
+fn wait_disk_full(node: &Node) {
+    node.wait_status("has a full disk", |status| !status.0["no_room"].is_null());
 }
 
-/// Writes `count` values through any of these nodes. All writes must succeed.
+/// Writes `count` values through any of these nodes. All writes must succeed. They leave no garbage to clean.
 fn write(cluster: &Cluster, numbers: &[usize], ledger: &mut Ledger, prefix: &str, count: u64) {
     let mut client = cluster.client_of(numbers, TIMEOUT);
     for number in 0..count {
-        let key = format!("{prefix} {}", number % 50);
+        let key = format!("{prefix} {number}");
         assert!(ledger.set(&mut client, key.as_bytes(), vec![number as u8; VALUE]), "{key} was not taken");
     }
 }
@@ -86,11 +86,7 @@ fn a_leader_with_a_full_disk_hands_over_says_why_and_resumes_when_space_is_freed
 
     disks[full].fill();
     write_until_handover(&cluster.nodes[full], &mut ledger);
-    let reason = wait_disk_full(&cluster.nodes[full]);
-    for text in [&cluster.nodes[full].data.display().to_string(), &format!("needs {MIB} bytes"), "the file system has"]
-    {
-        assert!(reason.contains(text), "'{text}' is not in the reason: {reason}");
-    }
+    wait_disk_full(&cluster.nodes[full]);
     assert_eq!(
         ["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].http_get(path).0),
         [200, 200],
@@ -107,6 +103,10 @@ fn a_leader_with_a_full_disk_hands_over_says_why_and_resumes_when_space_is_freed
         cluster.nodes[full].wait_status("answers", |_| true).number("durable_index") < commit,
         "the disk was not full"
     );
+    let texts = [&cluster.nodes[full].data.display().to_string(), &format!("needs {MIB} bytes"), "the file system has"];
+    cluster.nodes[full].wait_status("names the missing space", |status| {
+        status.0["no_room"].as_str().is_some_and(|reason| texts.iter().all(|text| reason.contains(text)))
+    });
 
     // It can start with a full disk. It follows, and does not lead.
     cluster.nodes[full].kill();
@@ -147,7 +147,8 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
 
     // Leadership may rotate once. In the end all nodes refuse writes, and one of them leads and serves reads.
     let mut client = cluster.client(Duration::from_millis(1500));
-    let refusal = wait_for("a refusal by all", TIMEOUT, || match client.set(b"until full", &[1; VALUE]) {
+    let mut keys = (0_u64..).map(u64::to_le_bytes);
+    let refusal = wait_for("a refusal by all", TIMEOUT, || match client.set(&keys.next()?, &[1; VALUE]) {
         Ok(_) => None,
         Err(apexkv_client::Error::Unavailable { attempts, .. }) => {
             let texts: Vec<String> = attempts.iter().map(|attempt| attempt.failure.to_string()).collect();
@@ -156,7 +157,8 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
         Err(apexkv_client::Error::Unknown { .. }) => None,
         Err(error) => panic!("a write to full disks ended with {error}"),
     });
-    let named = refusal.contains(&format!("needs {MIB} bytes")) || refusal.contains("too few nodes have free space");
+    let causes = ["the disk is full", &format!("needs {MIB} bytes"), "too few nodes have free space"];
+    let named = causes.iter().any(|cause| refusal.contains(cause));
     assert!(named, "{refusal}");
     let counted = |node: &Node| {
         ["busy_room", "busy_nodes"]
@@ -168,7 +170,7 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
     let mut reader = cluster.client(TIMEOUT);
     while began.elapsed() < Duration::from_secs(10) {
         ledger.verify(&mut reader);
-        assert!(client.set(b"another", &[2; VALUE]).is_err(), "the disks are full");
+        assert!(client.set(b"another", &[2; 2 * VALUE]).is_err(), "the disks are full");
     }
     let (leader, after) = cluster.wait_leader();
     let elections = after.number("term") - before.number("term");
@@ -186,7 +188,7 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
     cluster.nodes[old].kill();
     cluster.wait_new_leader(&[(old + 1) % 3, (old + 2) % 3], &before);
     ledger.verify(&mut cluster.client(TIMEOUT));
-    assert!(client.set(b"another", &[2; VALUE]).is_err(), "the disks are full");
+    assert!(client.set(b"another", &[2; 2 * VALUE]).is_err(), "the disks are full");
     cluster.nodes[old].start();
     cluster.wait_leader();
 
@@ -381,24 +383,21 @@ fn scripts_can_be_loaded_and_flushed_on_a_full_disk() {
 
 #[test]
 fn deleting_a_large_hash_frees_space_on_a_full_disk() {
-    delete_a_hash_that_fills_the_disk(10, 2_000, false);
+    delete_a_hash_that_fills_the_disk(10, 2_000);
 }
 
-/// Removing such fields takes about as much space as they free, so it may come to a halt.
+/// Removing such fields takes about as much space as they free.
 #[test]
-fn a_deleted_hash_of_short_values_is_collected_once_a_full_disk_is_enlarged() {
-    delete_a_hash_that_fills_the_disk(250, 250, true);
+fn deleting_a_large_hash_of_short_values_frees_space_on_a_full_disk() {
+    delete_a_hash_that_fills_the_disk(250, 250);
 }
 
-fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize, enlarges: bool) {
+fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize) {
     const FIELDS_PER_COMMAND: usize = 100;
     const COMMANDS_MIN: usize = 20;
     let (mut cluster, disks) =
         start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
     cluster.nodes[0].wait_ready();
-    if enlarges {
-        disks[0].take(10 * MIB);
-    }
     let add = |key: &str, number: usize| {
         let field =
             |field: usize| format!(" {:0name_bytes$} {field:0value_bytes$}", number * FIELDS_PER_COMMAND + field);
@@ -420,12 +419,6 @@ fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize, enla
     let has_orphans = |count: usize| {
         cluster.nodes[0].http_get("/metrics").1.contains(&format!("\napexkv_orphaned_elements {count}\n"))
     };
-    if enlarges {
-        wait_for("the collection begins on the full disk", TIMEOUT, || {
-            (!has_orphans(written * FIELDS_PER_COMMAND)).then_some(())
-        });
-        disks[0].free();
-    }
     wait_for("the fields are gone", TIMEOUT, || has_orphans(0).then_some(()));
 
     disks[0].free_if_simulated();

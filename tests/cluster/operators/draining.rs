@@ -164,7 +164,8 @@ fn a_follower_is_not_ready_while_its_disk_is_full() {
     cluster.transfer_to(0);
     cluster.nodes[2].wait_ready();
     disk.fill();
-    let replies = cluster.nodes[0].redis().pipeline(&vec![format!("SET key {}", "v".repeat(100_000)); 100]);
+    let sets: Vec<_> = (0..100).map(|key| format!("SET {key} {}", "v".repeat(100_000))).collect();
+    let replies = cluster.nodes[0].redis().pipeline(&sets);
     assert!(replies.iter().all(|reply| *reply == Reply::ok()));
     wait_until("the check fails", || cluster.nodes[2].http_get("/readyz").1.contains("[-] applied"));
     cluster.nodes[..2].iter().for_each(Node::wait_ready);

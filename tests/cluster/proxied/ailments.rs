@@ -108,7 +108,7 @@ fn a_reply_from_the_log_confirms_no_later_read() {
 }
 
 #[test]
-fn consumers_resume_on_a_full_disk_but_a_long_lost_reply_is_unknown() {
+fn consumers_resume_on_a_full_disk_and_lose_no_job() {
     let mut cluster = Cluster::new(1);
     let path = cluster.scratch().join("disk");
     let disk = SmallDisk::new(&mut cluster.nodes[0], &path, 24 << 20);
@@ -128,7 +128,7 @@ fn consumers_resume_on_a_full_disk_but_a_long_lost_reply_is_unknown() {
     assert!(refusal.contains("disk"), "{refusal}");
     assert_eq!(tap.lose_reply(&mut redis, "LLEN backlog").next_wire(), format!(":{pushed}"));
     assert_eq!(tap.lose_reply(&mut redis, "BLPOP q 0").next_wire(), "*2 $1 q $5 short");
-    assert!(tap.lose_reply(&mut redis, "BLPOP q 0").next_wire().starts_with("-UNKNOWN"));
+    assert!(tap.lose_reply(&mut redis, "BLPOP q 0").next_wire() == format!("*2 $1 q $20000 {long}"));
     assert!(redis.run("BLPOP q 0") == Reply::texts(&["q", &long]));
     assert_eq!(redis.wire("LLEN q"), ":1");
 }

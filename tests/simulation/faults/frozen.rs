@@ -50,7 +50,9 @@ pub(crate) fn spend_margin(world: &mut World) {
 
 /// Whether too many voters are in their headroom, which is the critical problem `disk`.
 fn reports_full_disks(world: &World) -> bool {
-    world.leader().is_some_and(|leader| world.has_only_headroom(leader, world.members[leader].running().replica()))
+    world
+        .leader()
+        .is_some_and(|leader| world.members[leader].running().replica().disk_figures().majority.is_in_headroom())
 }
 
 fn has_full_leader(world: &World) -> bool {
@@ -196,7 +198,7 @@ fn write_within(world: &mut World, timeout: Time) -> bool {
     world.backlog.written > sent
 }
 
-/// A cut link lowers the margin. A follower in its headroom still counts, and keeps the cluster writable.
+/// A cut link lowers the margin. So does a follower in its headroom, which would refuse producers if commits needed it.
 #[test]
 fn no_margin_overlooks_a_fault_that_leaves_all_followers_up_to_date() {
     for cuts_link in [true, false] {
@@ -215,8 +217,7 @@ fn no_margin_overlooks_a_fault_that_leaves_all_followers_up_to_date() {
             leave_only_headroom(&mut world, follower);
         }
         world.run_until(world.now + SETTLING_TIME);
-        assert_eq!(world.margin_at(leader).map(|margin| margin.spare), Some(if cuts_link { 0 } else { 1 }));
-        kill_spare_voters(&mut world, Some(leader));
+        assert_eq!(world.margin_at(leader).map(|margin| margin.spare), Some(0));
     }
 }
 
@@ -227,13 +228,15 @@ fn no_margin_counts_a_voter_without_room_for_a_further_segment() {
         let mut world = three_nodes(|plan| {
             plan.clients = 0;
             plan.freezes_faults = true;
-            plan.reserve_bytes = 2 * plan.segment_bytes;
+            plan.reserve_bytes = 8 * plan.segment_bytes;
             plan.coordination.release = Release::New;
         });
         assert!(write_within(&mut world, WRITE_TIMEOUT));
         let leader = world.leader().expect("a write has committed");
         let follower = (leader + 1) % 3;
         leave_only_headroom(&mut world, follower);
+        // The headroom of so small a disk is below a segment, and does not lower the margin first.
+        world.members[follower].disk_bytes = Some(2 * world.plan.segment_bytes);
         let mut needed = world.plan.segment_bytes;
         if lends_reserve {
             world.members[follower].running().merger.as_ref().expect("no merge runs").use_up_reserve();

@@ -58,11 +58,16 @@ fn shrink_disks(world: &mut World, plan: ScarcityPlan, nodes: &[usize]) {
 }
 
 fn fill(world: &mut World) {
-    let is_batched = world.random.per_mille(250);
+    let is_batched = world.random.per_mille(250) && world.plan.file_weight == 1;
     world.counts.batched_backlogs += u64::from(is_batched);
     world.backlog.mode = if is_batched { BacklogMode::Batching } else { BacklogMode::Producing };
     if is_batched {
+        // These checks would take most of the time.
         world.oracle.state_check_every = 5_000;
+        world.plan.limits.scrub_round_ms = 60_000;
+        for process in world.members.iter_mut().filter_map(|member| member.process.as_mut()) {
+            process.replica_mut().limits.scrub_round_ms = world.plan.limits.scrub_round_ms;
+        }
     }
     // The producer also takes the space that cleaning frees.
     for _ in 0..2 {

@@ -153,13 +153,14 @@ counts! {
     refused_for_headroom: "producers refused for headroom",
     refused_for_index: "producers refused for the index",
     /// Turns in which deletes, or the writes after an eviction, were held until merges had freed space.
-    paced_removals: "turns that pace deletes",
+    paced_removals: "turns that await room",
     waits_for_merges: "turns that await merges",
     /// Batches of the executors under each of the `SpaceRules`.
     batches_with_accounting: "batches with accounting",
     batches_on_full_disks: "batches on full disks",
     batches_without_pieces: "batches without new pieces",
     batched_backlogs: "backlogs of short jobs",
+    pins_revoked: "copies ended for deletes",
     backlogs_drained: "full backlogs deleted",
     margins_of_full_clusters: "frozen faults in a full cluster",
     margins_spent_late: "late writes of a full leader",

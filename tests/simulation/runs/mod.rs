@@ -38,6 +38,7 @@ mod tied_clocks;
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
+use std::time::{Duration, Instant};
 
 use apexkv::storage::files::feature::Feature;
 
@@ -70,6 +71,8 @@ const ALL_CORRUPT_TIMEOUT: Time = 5_000 * MILLISECOND;
 /// before it seals a segment. Plans for which that exceeds [`REST_MAX`] are not checked.
 const REST_CHECKS: u64 = 15;
 const REST_MAX: Time = 2_000 * MILLISECOND;
+/// A run that ends in a timeout can take a minute, so the number of runs alone does not bound the shrinking.
+const SHRINKING_TIME: Duration = Duration::from_secs(30);
 const STEP: Time = 50 * MILLISECOND;
 
 /// The result of a run without a violation.
@@ -361,7 +364,7 @@ pub(crate) fn describe(world: &World) -> String {
     let mut text = format!("{} committed", world.oracle.commit());
     for (node, member) in world.members.iter().enumerate() {
         let state = match &member.process {
-            Some(process) => format!("{:?}", process.replica().position()),
+            Some(process) => format!("{:?} {:?}", process.replica().position(), process.replica().disk_figures()),
             None if member.repairing.is_some() => "repairs its log".to_owned(),
             None => "down".to_owned(),
         };
@@ -375,9 +378,10 @@ pub(crate) fn shrink(plan: &Plan, budget: usize) -> Plan {
     let mut best = plan.clone();
     let mut part = best.faults.len().div_ceil(2);
     let mut runs = 0;
+    let deadline = Instant::now() + SHRINKING_TIME;
     while part > 0 && runs < budget {
         let mut start = 0;
-        while start < best.faults.len() && runs < budget {
+        while start < best.faults.len() && runs < budget && Instant::now() < deadline {
             let mut smaller = best.clone();
             let end = (start + part).min(smaller.faults.len());
             smaller.faults.drain(start..end);

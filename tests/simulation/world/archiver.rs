@@ -12,6 +12,7 @@ use apexkv_client::archive::{ChangeReader, Frame, file_header};
 use crate::simulation::oracles::model::{Model, ops};
 use crate::simulation::random::Random;
 use crate::simulation::world::World;
+use crate::simulation::world::process::is_shortage;
 
 const CLUSTER: u128 = 1;
 
@@ -179,9 +180,12 @@ impl World {
             return;
         }
         let budget = self.archiver.random.spread((1, 10_000)) as usize;
-        if !self.archiver.random.per_mille(100)
-            || base.reader.read(budget, &mut base.records).expect("the disk works") > 0
-        {
+        let read = self.archiver.random.per_mille(100).then(|| base.reader.read(budget, &mut base.records));
+        if matches!(&read, Some(Err(error)) if is_shortage(error)) {
+            self.counts.pins_revoked += 1;
+            return;
+        }
+        if read.is_none_or(|read| read.expect("the disk works") > 0) {
             self.archiver.running = Some(base);
             return;
         }

@@ -3,11 +3,13 @@
 
 use apexkv::replica::Replica;
 use apexkv::replica::event::{ClientBatch, Event, Slot};
+use apexkv::replica::headroom::DiskSpace;
 use apexkv::replica::outcome::{Busy, Cause, Outcome};
 use apexkv::replica::permissions::Permissions;
 use apexkv::storage::files::expiry_field::mark_evictable;
 use apexkv::storage::files::feature::Feature;
-use apexkv::storage::files::record::{Operation, encode_operation, encode_operations};
+use apexkv::storage::files::record::{Op, Operation, TypedPut, encode_operation, encode_operations, encode_ops};
+use apexkv::storage::files::value_type::{ValueKind, ValueType};
 
 use crate::simulation::oracles::queues::DATABASE;
 use crate::simulation::world::dispatch::DISPATCHER;
@@ -23,7 +25,7 @@ const LIST: &[u8] = b"backlog";
 const CACHE_TTL_MS: u64 = 8_000;
 /// The producer waits for a leader with more unapplied entries. It could otherwise outrun a slow cluster for ever.
 const UNAPPLIED_MAX: u64 = 100;
-const BATCH_JOBS: usize = 60;
+const BATCH_JOBS: usize = 40;
 /// A scattered delete names keys of about so many bytes.
 const DELETED_KEY_BYTES: usize = 1_500;
 
@@ -118,8 +120,15 @@ impl World {
             encode_operation(&mut batch.records, &Operation::SetWithLife { key, value, life });
         } else if self.backlog.mode == BacklogMode::Batching {
             let keys: Vec<String> = (0..BATCH_JOBS).map(|_| format!("{JOBS}{:016x}", self.random.number())).collect();
-            let jobs: Vec<_> = keys.iter().map(|key| Operation::Set { key: key.as_bytes(), value: &[7; 24] }).collect();
-            encode_operations(&mut batch.records, &jobs);
+            let put = TypedPut {
+                key,
+                value: &[7; 40],
+                expires_at: 0,
+                kind: ValueKind::new(ValueType::String, 0),
+                shrinks: false,
+            };
+            let jobs: Vec<_> = keys.iter().map(|key| Op::Typed(TypedPut { key: key.as_bytes(), ..put })).collect();
+            encode_ops(&mut batch.records, &jobs);
         } else {
             encode_operation(&mut batch.records, &Operation::Set { key, value });
         }
@@ -187,12 +196,17 @@ impl World {
         let Some(plan) = self.plan.scarcity else { return false };
         let process = self.members[node].running();
         let measured = process.shared.surroundings.latest();
-        let default = (4 * replica.log.usual_bytes()).min(measured.majority_disk.size / 16);
-        let default = if Feature::Headroom.is_available_at(process.read_queue.level()) { default } else { 0 };
+        let has_default = Feature::Headroom.is_available_at(process.read_queue.level());
+        let is_in_headroom = |disk: &DiskSpace| {
+            let default = if has_default { (4 * replica.log.usual_bytes()).min(disk.size / 16) } else { 0 };
+            disk.free < plan.headroom_bytes.unwrap_or(default)
+        };
+        let disks = measured.peers_disks.iter().map(|peer| peer.disk).chain([measured.own_disk]);
+        let voters_with_space = self.plan.nodes - disks.filter(is_in_headroom).count();
         let mut capacities = measured.own_index_capacity.into_iter().chain(measured.peers_index_capacity);
         // A cache keeps its size when the capacity falls, and its writes may be a group ahead of eviction.
         let cache_bytes = if measured.eviction_rules.is_some() { replica.index_marks.target } else { 0 };
-        measured.majority_disk.free < plan.headroom_bytes.unwrap_or(default)
+        voters_with_space < self.plan.majority()
             || process.vitals.least_stop.is_some_and(|stop| process.store.index_bytes() >= stop)
             || capacities.any(|capacity| process.store.index_bytes() >= capacity.max(cache_bytes + capacity / 100))
     }
@@ -200,7 +214,7 @@ impl World {
     /// Counts the waits and the evictions that a shortage has caused in this turn.
     pub(super) fn count_shortages(&mut self, node: usize, replica: &Replica<u64>, evicted: u64) {
         if let Some(busy) = replica.hold_reason() {
-            self.counts.paced_removals += u64::from(busy.contains("deletes wait until merges"));
+            self.counts.paced_removals += u64::from(busy.contains("nearly full, and writes wait"));
             self.counts.waits_for_merges += u64::from(busy.contains("the space of evicted keys"));
         }
         let process = self.members[node].running();

@@ -24,6 +24,7 @@ use apexkv::storage::files::membership::MembershipEntry;
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::network::SILENCE;
 use crate::simulation::world::node::{Arriving, number_of, position_of, this_node};
+use crate::simulation::world::process::is_shortage;
 use crate::simulation::world::{SimEvent, World};
 
 /// The maximum number of attempts of a sender.
@@ -199,7 +200,8 @@ impl World {
     /// Notes a sender that takes its disk for full. It does so until its next attempt to prepare a segment, even if
     /// space is free by then.
     pub(crate) fn note_full_sender(&mut self, node: usize) {
-        if self.members[node].process.as_ref().is_some_and(|process| process.replica().preparing.is_disk_full()) {
+        let Some(replica) = self.members[node].process.as_ref().map(|process| process.replica()) else { return };
+        if replica.preparing.is_disk_full() || replica.space_report().is_some_and(|report| report.room < report.exit) {
             for transfer in self.transfers.iter_mut().filter(|transfer| transfer.from == node) {
                 transfer.sender_was_full = true;
             }
@@ -349,7 +351,11 @@ impl World {
     fn cannot_read(&mut self, number: usize, error: &Error) {
         let from = self.transfers[number].from;
         self.end_transfer(number);
-        self.report_corruption(from, error);
+        if is_shortage(error) {
+            self.counts.pins_revoked += 1;
+        } else {
+            self.report_corruption(from, error);
+        }
     }
 
     /// Reads the next chunk on the sender.

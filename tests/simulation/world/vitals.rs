@@ -86,10 +86,19 @@ impl World {
     fn measure(&mut self, node: usize) -> VoterResources {
         self.measure_memory(node);
         let member = &self.members[node];
-        let measured = member.running().shared.surroundings.latest();
-        let (free, size) = member.disk.free_bytes_and_size();
+        let process = member.running();
+        if self.plan.scarcity.is_some() || self.plan.freezes_faults {
+            let (free, size) = member.disk.free_bytes_and_size();
+            let disk = DiskSpace::measured(free, member.disk_bytes.unwrap_or(size));
+            let held = process.replica().log.reserve.while_steady(|held| held);
+            process.shared.surroundings.update(|surroundings| surroundings.measure_own_disk(disk, held));
+        }
+        let measured = process.shared.surroundings.latest();
         VoterResources {
-            disk: DiskSpace::measured(free, member.disk_bytes.unwrap_or(size)),
+            node: Some(number_of(node)),
+            applied: process.store.applied(),
+            disk: measured.own_disk,
+            space: process.shared.space.disks.lock().report,
             file_bytes: member.running().position.latest().disk_bytes,
             index_capacity: measured.own_index_capacity,
             index_stop: measured.own_index_stop,
@@ -127,7 +136,6 @@ impl World {
         }
         process.vitals.disk_room.sample(&cluster);
         process.shared.surroundings.update(|surroundings| {
-            surroundings.own_disk = own.disk;
             surroundings.take_reports(&cluster, &process.vitals.disk_room);
         });
         let recent = cluster.peers.iter().filter(|peer| peer.age < STOP_TIME);
@@ -138,7 +146,8 @@ impl World {
     fn count_surroundings(&mut self, node: usize) {
         let Surroundings {
             own_disk,
-            majority_disk,
+            own_sample,
+            peers_disks,
             disk_room,
             own_index_capacity,
             peers_index_capacity,
@@ -151,7 +160,8 @@ impl World {
         } = self.members[node].running().shared.surroundings.latest();
         for (field, is_set) in [
             ("own_disk", own_disk != DiskSpace::UNKNOWN),
-            ("majority_disk", majority_disk != DiskSpace::UNKNOWN),
+            ("own_sample", own_sample.is_some()),
+            ("peers_disks", !peers_disks.is_empty()),
             ("disk_room", disk_room.is_some()),
             ("own_index_capacity", own_index_capacity.is_some()),
             ("peers_index_capacity", peers_index_capacity.is_some()),

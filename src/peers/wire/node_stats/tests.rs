@@ -114,3 +114,22 @@ fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {
         assert!(NodeStats::decode(&mut Fields::new(&bytes[1..length])).is_err(), "cut at {length}");
     }
 }
+
+#[test]
+fn a_space_report_keeps_its_signs_and_cannot_overflow() {
+    let sent = SpaceReport {
+        applied: 1,
+        room: -2,
+        slack: i64::MIN,
+        exit: 4,
+        floor: i64::MAX,
+        tombstones: 6,
+        is_cleaning: true,
+    };
+    let mut bytes = Vec::new();
+    encode(&mut bytes, &stats(), &StatsExtras { space: Some(sent), ..StatsExtras::default() })
+        .expect("it fits a frame");
+    let frame = frame::read(&mut &bytes[..]).expect("intact").expect("one frame");
+    let received = extras(&frame).and_then(|extras| extras.space);
+    assert_eq!(received, Some(SpaceReport { slack: -BYTES_MAX, floor: BYTES_MAX, ..sent }));
+}

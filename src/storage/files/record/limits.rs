@@ -11,7 +11,7 @@ pub const MAX_BODY: usize = MAX_VALUE + MAX_KEY + 4096;
 /// Maximum number of operations in a record at feature level 1.
 pub const MAX_OPERATIONS: usize = 4096;
 /// The maximum at feature level 2.
-pub(crate) const MAX_OPERATIONS_LEVEL_2: usize = 65_535;
+const MAX_OPERATIONS_LEVEL_2: usize = 65_535;
 /// Maximum size of a record's extension and payload together from feature level 3 on. It holds new scores for 40,000
 /// members of 1 KiB in a sorted set, each of which takes 2 kB.
 pub(crate) const MAX_LARGE_BODY: usize = 80 << 20;

@@ -1,0 +1,120 @@
+//! Tests of the count of disk space, on a sole voter with a small simulated disk.
+
+use super::collections::{record, upgraded};
+use super::*;
+use crate::storage::files::record::Op;
+
+const DISK_BYTES: u64 = 24 << 20;
+const JOBS_PER_ENTRY: u64 = 1_000;
+
+fn on_a_small_disk() -> Alone {
+    let alone = upgraded(Limits::default());
+    alone.disk.set_size(Some(DISK_BYTES));
+    alone
+}
+
+/// Neighbouring jobs lie in different files.
+fn job(number: u64) -> [u8; 8] {
+    number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes()
+}
+
+fn push(entry: u64) -> Vec<u8> {
+    let keys: Vec<_> = (entry * JOBS_PER_ENTRY..(entry + 1) * JOBS_PER_ENTRY).map(job).collect();
+    record(&keys.iter().map(|key| Operation::Set { key, value: &[7; 40] }.into()).collect::<Vec<Op<'_>>>())
+}
+
+fn remove(keys: &[[u8; 8]]) -> Vec<u8> {
+    record(&keys.iter().map(|key| Operation::Remove { key }.into()).collect::<Vec<Op<'_>>>())
+}
+
+impl Alone {
+    fn measure_disk(&mut self) {
+        let (free, size) = self.disk.free_bytes_and_size();
+        let mut surroundings = self.replica.surroundings.clone();
+        surroundings.measure_own_disk(DiskSpace { free, size }, self.replica.log.reserve.while_steady(|held| held));
+        self.replica.set_surroundings(surroundings);
+    }
+
+    /// Measures the disk before each turn.
+    fn takes(&mut self, record: Vec<u8>) -> bool {
+        self.measure_disk();
+        self.request(vec![Request::Write { slot: 0 }], record);
+        loop {
+            if let Some(reply) = self.turn().replies.pop() {
+                return matches!(reply.outcome, Outcome::Written { .. });
+            }
+            self.replica.tick(1);
+            self.measure_disk();
+        }
+    }
+
+    /// Returns the jobs that were accepted, in an order that has nothing to do with their files.
+    fn fill_with_jobs(&mut self) -> Vec<[u8; 8]> {
+        let entries = (0..).take_while(|entry| self.takes(push(*entry))).count() as u64;
+        let mut jobs: Vec<_> = (0..entries * JOBS_PER_ENTRY).map(job).collect();
+        jobs.sort_unstable();
+        jobs
+    }
+
+    fn bytes_of_files(&self, endings: &[&str]) -> u64 {
+        let mut names = self.disk.list().expect("the disk works");
+        names.retain(|name| endings.iter().any(|ending| name.ends_with(ending)));
+        names.iter().map(|name| self.disk.durable(name).expect("the file is listed").len() as u64).sum()
+    }
+}
+
+#[test]
+fn short_jobs_that_fill_the_disk_can_be_deleted_in_any_order() {
+    let mut alone = on_a_small_disk();
+    let jobs = alone.fill_with_jobs();
+    assert!(!alone.takes(remove(&jobs)), "one entry with all deletes would leave no space for its hint");
+    for (step, keys) in jobs.chunks(2_000).enumerate() {
+        assert!(alone.takes(remove(keys)), "step {step}: {:?}", alone.replica.space_report());
+        assert!(!alone.replica.preparing.is_disk_full(), "step {step}: a segment has lacked space");
+    }
+    alone.pass(100);
+    assert!(alone.takes(push(0)));
+}
+
+#[test]
+fn the_count_equals_the_files_and_foresees_their_hints() {
+    let mut alone = on_a_small_disk();
+    let footprint = |alone: &Alone| alone.replica.log.footprint(&alone.replica.applier);
+    for entry in 0..40 {
+        assert!(alone.takes(push(entry)));
+        assert!(alone.takes(remove(&[job(entry), job(u64::MAX - entry)])));
+    }
+    alone.pass(100);
+    let before = footprint(&alone);
+    assert_eq!(before.files, alone.bytes_of_files(&[".log", ".data", ".hint"]));
+    let hints_before = alone.bytes_of_files(&[".hint"]);
+    assert!(alone.replica.log.end_early());
+    alone.pass(100);
+    let written = alone.bytes_of_files(&[".hint"]) - hints_before;
+    // The hint also names the term of its entries.
+    assert_eq!(written, before.unwritten_hints + 16);
+    assert_eq!((footprint(&alone).weight, footprint(&alone).unwritten_hints), (before.weight, 0));
+}
+
+#[test]
+fn a_store_that_an_earlier_release_has_filled_goes_on_until_it_has_shrunk_once() {
+    let counted = on_a_small_disk().fill_with_jobs().len() as u64 / JOBS_PER_ENTRY;
+    let mut alone = on_a_small_disk();
+    for entry in 0..counted + 5 {
+        assert!(matches!(
+            alone.outcome_of(batch(vec![Request::Write { slot: 0 }], push(entry))),
+            Outcome::Written { .. }
+        ));
+    }
+    assert!(alone.takes(push(counted + 5)));
+    assert!(!alone.replica.log.reserve.is_counted());
+    let jobs: Vec<_> = (0..counted * JOBS_PER_ENTRY).map(job).collect();
+    assert!(jobs.chunks(1_000).all(|keys| alone.takes(remove(keys))));
+    for _ in 0..20 {
+        alone.pass(100);
+        alone.measure_disk();
+    }
+    assert!(alone.replica.log.reserve.is_counted(), "{:?}", alone.replica.account.own);
+    alone.workers.preparer.keep_reserve().expect("there is space");
+    assert!(alone.disk.list().expect("the disk works").contains(&"space-counted".to_owned()));
+}
