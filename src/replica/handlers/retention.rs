@@ -112,17 +112,18 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// The leader's minimum for a lagging member. On a tight disk it lasts only for a restart, and on a starved disk
-    /// only while the member advances.
+    /// The leader's minimum for a lagging member. On a tight disk it lasts only for a restart. If writes lack its
+    /// space, it lasts only while the member advances.
     fn needed_by_follower(&self, peer: NodeId) -> Option<u64> {
         let contact = self.node.contact(peer)?;
         let next = contact.matched + 1;
         let is_recent = u64::from(contact.still) < RESTART_MS;
         let can_catch_up = next >= self.log.first() || (contact.matched == 0 && is_recent);
         let has_many_spares = self.maintenance.reclaiming_space && self.log.has_many_spares();
+        let is_dispensable = || contact.still >= GIVEN_UP_TICKS && self.has_working_majority();
         let has_given_up = match self.account.pressure {
-            Pressure::Starved => contact.still >= GIVEN_UP_TICKS && self.has_working_majority(),
-            Pressure::Tight => !is_recent,
+            Pressure::Starved => is_dispensable(),
+            Pressure::Tight => !is_recent || (is_dispensable() && self.refuses_producers_for_garbage()),
             Pressure::None => has_many_spares && !is_recent,
         };
         let is_short = self.log_bytes_without_history(next) <= self.lagging_bytes();

@@ -181,6 +181,14 @@ impl<C: Clone> Replica<C> {
             && quorum::reached(&self.node.config().voters, is_ample)
     }
 
+    /// Whether the cluster refuses producers, and this node would admit them after its cleaning.
+    pub(super) fn refuses_producers_for_garbage(&self) -> bool {
+        let own = self.own_room();
+        let free_after_cleaning = own.report.slack + own.report.tombstones - own.report.exit;
+        let would_admit = free_after_cleaning > signed(own.headroom + self.log.usual_bytes());
+        self.account.majority.is_in_headroom() && own.refuses_producers() && would_admit
+    }
+
     /// Judges only the room. The slack is the concern of the majority.
     fn own_verdict(&self, price: &Price) -> Verdict {
         self.own_room().judge(price, Claim::OnlyRoom)

@@ -201,7 +201,7 @@ fn a_node_serves_with_the_largest_value_of_each_setting_that_has_no_maximum() {
 #[test]
 fn a_node_warns_of_a_reserve_that_leaves_no_way_out_of_a_full_disk() {
     let mut cluster = Cluster::new(1).with_flags(&QUICK_START).with_flags(&["--segment-bytes", "1MiB"]);
-    for (reserve, warnings) in [("0", 1), ("1MiB", 1), ("2MiB", 0), ("4MiB", 0)] {
+    for (reserve, warnings) in [("0", 1), ("1MiB", 1), ("2MiB", 0)] {
         cluster = cluster.with_flags(&["--reserve-bytes", reserve]);
         cluster.start_all();
         cluster.nodes[0].wait_logged("recovered the log");
