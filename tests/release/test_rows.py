@@ -62,7 +62,7 @@ class Rows(unittest.TestCase):
 
     def test_each_row_that_may_run_the_server_depends_on_its_source(self) -> None:
         others = {row.name for row in self.table.rows.values() if not {"code", "programs", "src"} & set(row.inputs)}
-        self.assertEqual(others, {"audit", "alerts-test", "chart-test", "lua-test"})
+        self.assertEqual(others, {"alerts-test", "chart-test", "lua-test"})
 
     def test_no_part_of_a_script_is_omitted(self) -> None:
         for target, parts in {
