@@ -3,6 +3,7 @@
 use super::collections::upgraded;
 use super::*;
 use crate::replica::eviction::EvictionRules;
+use crate::replica::resources::{ClusterResources, DiskRoom, VoterResources};
 use crate::storage::files::expiry_field::{REAL, mark_evictable};
 use crate::storage::files::space_use::SpaceUse::{Accumulating, Bookkeeping, Consuming};
 use rand::{RngExt, SeedableRng};
@@ -64,12 +65,14 @@ impl Cache {
     }
 
     fn measure(&mut self, capacity: u64, stop: Option<u64>) {
-        self.alone.replica.set_surroundings(Surroundings {
+        let mut surroundings = Surroundings {
             own_index_capacity: Some(capacity),
-            peers_index_stop: stop,
             eviction_rules: Some(Arc::new(EvictionRules { settings: Vec::new(), prefixes: Vec::new() })),
             ..Surroundings::default()
-        });
+        };
+        let peer = VoterResources { index_stop: stop, ..VoterResources::default() };
+        surroundings.take_reports(&ClusterResources { own: None, peers: vec![peer] }, &DiskRoom::default());
+        self.alone.replica.set_surroundings(surroundings);
     }
 
     /// Returns whether `count` new entries were accepted. No time passes, so no wait can end by a timeout.
