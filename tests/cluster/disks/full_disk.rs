@@ -86,7 +86,8 @@ fn a_leader_with_a_full_disk_hands_over_says_why_and_resumes_when_space_is_freed
 
     disks[full].fill();
     write_until_handover(&cluster.nodes[full], &mut ledger);
-    wait_disk_full(&cluster.nodes[full]);
+    // The handover may come before the last space is used.
+    cluster.nodes[full].wait_logged("this node has the problem `disk`");
     assert_eq!(
         ["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].http_get(path).0),
         [200, 200],
@@ -96,7 +97,7 @@ fn a_leader_with_a_full_disk_hands_over_says_why_and_resumes_when_space_is_freed
     // Leadership moves to a node with free space. Reads and writes continue, even for a client that knows only the full
     // node.
     cluster.wait_new_leader(&others, &before);
-    write(&cluster, &[full], &mut ledger, "meanwhile", 150);
+    write(&cluster, &[full], &mut ledger, "meanwhile", 250);
     ledger.verify(&mut cluster.client_of(&[full], TIMEOUT));
     let commit = cluster.wait_leader().1.number("commit_index");
     assert!(
