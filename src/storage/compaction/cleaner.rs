@@ -113,7 +113,9 @@ impl Log {
         let ids = take_within(picks.iter().map(|it| (it.kept_weight(needed_parts), it.id())), limits.floor);
         // Checking tombstones against all files takes long in a large store.
         let relies_on_tombstones = best.gain(PARTS) < best.gain(needed_parts) / 2;
-        self.cleaning_of(&ids, relies_on_tombstones, best.gain(needed_parts).div_ceil(2) as i64)
+        // The share of needed tombstones is a mean. A file in which all are needed must still give up its other garbage.
+        let gain_min = best.gain(PARTS).div_ceil(2).max(1);
+        self.cleaning_of(&ids, relies_on_tombstones, gain_min as i64)
     }
 
     fn merge_for_dead_puts(&self, files: &[Candidate<'_>], limits: CleaningLimits) -> Option<MergeJob> {

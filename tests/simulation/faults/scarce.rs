@@ -15,6 +15,8 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u6
     let first = world.random.below(running.len() as u64) as usize;
     running.rotate_left(first);
     shrink_disks(world, plan, &running);
+    // With one record in each slow chunk, a snapshot of thousands of jobs would outlast the time for healing.
+    world.plan.chunk_bytes = world.plan.chunk_bytes.max(4 << 10);
     expect_producer(world);
     let spare = running.len() - world.plan.majority();
     let dies_early = world.random.per_mille(600);
@@ -22,6 +24,8 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u6
         wait_for(world, "does not agree on small disks", |world| agree(world, isolated));
     } else {
         fill(world);
+        // A node restarts to install a snapshot.
+        wait_for(world, "does not restart", |world| running.iter().all(|node| world.members[*node].process.is_some()));
         // The survivors must be able to hold the data.
         running.sort_by_key(|node| (world.members[*node].running().store.applied(), world.members[*node].disk_bytes));
     }
@@ -58,7 +62,7 @@ fn shrink_disks(world: &mut World, plan: ScarcityPlan, nodes: &[usize]) {
 }
 
 fn fill(world: &mut World) {
-    let is_batched = world.random.per_mille(250) && world.plan.file_weight == 1;
+    let is_batched = world.plan.scarcity.is_some_and(|plan| plan.has_batches);
     world.counts.batched_backlogs += u64::from(is_batched);
     world.backlog.mode = if is_batched { BacklogMode::Batching } else { BacklogMode::Producing };
     if is_batched {

@@ -40,6 +40,7 @@ fn plan_of(seed: u64) -> Plan {
             headroom_bytes: None,
             index_bytes: None,
             has_absences: false,
+            has_batches: false,
             key_bytes: 8,
             value_bytes: (6_000, 14_000),
             think: (MILLISECOND, 10 * MILLISECOND),

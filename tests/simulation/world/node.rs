@@ -385,7 +385,9 @@ pub(crate) fn start(world: &World, node: usize, seed: u64) -> Result<StartOutcom
         Some(_) => directory.take_marks(),
         None => return Err(Error::Directory("the bootstrap record is gone".into())),
     };
-    if (plan.seed + node as u64).is_multiple_of(5) && plan.large_store.is_none() {
+    // A few dozen short jobs would weigh less than the header of their file. A real node's files end after megabytes.
+    let has_batches = plan.scarcity.is_some_and(|scarcity| scarcity.has_batches);
+    if (plan.seed + node as u64).is_multiple_of(5) && plan.large_store.is_none() && !has_batches {
         // A small node: its data files end after a few dozen keys, and its log retains about 200 entries.
         // Long keys need more memory for that, or each would get a file of its own.
         let key_bytes = plan.scarcity.map_or(0, |scarcity| scarcity.key_bytes as u64).max(32);
