@@ -88,8 +88,10 @@ pub(super) struct DiskAccount {
     pub(super) pressure_since: u64,
     /// The last segment of the log at the last count.
     pub(super) last_segment: Option<u32>,
-    /// So many more bytes of log leave every voter far from its limits, and need no test.
+    /// So many more bytes of log leave the voters far from their limits, and need no test.
     pub(super) untested_bytes: u64,
+    /// Set if that budget ignores a minority with tight disks. It then holds only while so many voters take entries.
+    pub(super) needed_voters: Option<usize>,
     /// The usable space that a majority of the voters has.
     pub(super) majority: DiskLevel,
     /// The room that both this node and a majority have.
@@ -112,6 +114,7 @@ impl Default for DiskAccount {
             pressure_since: 0,
             last_segment: None,
             untested_bytes: u64::MAX,
+            needed_voters: None,
             majority: DiskLevel { free: u64::MAX, headroom: 0 },
             room: u64::MAX,
             lasting_room: u64::MAX,

@@ -88,12 +88,12 @@ impl VictimSearch {
         self.passed > 0
     }
 
-    /// Returns the keys and versions of the next victims.
+    /// Returns the keys and versions of the next victims, and subtracts their size from `excess`.
     pub(super) fn next(
         &mut self,
         index: &IndexGuard<'_>,
         rules: &EvictionRules,
-        mut excess: DataSize,
+        excess: &mut DataSize,
         limits: GroupLimits,
         is_busy: impl Fn(&[u8]) -> bool,
     ) -> Vec<(Box<[u8]>, u64)> {
@@ -101,7 +101,7 @@ impl VictimSearch {
         let mut bytes = 0;
         let mut has_ended = true;
         for (visits, (position, entry)) in index.evictable_from(self.position).enumerate() {
-            if excess == DataSize::default()
+            if *excess == DataSize::default()
                 || victims.len() == limits.keys
                 || bytes >= limits.bytes
                 || visits == VISITS_MAX

@@ -130,7 +130,7 @@ impl<C: Clone> Replica<C> {
         let clock =
             self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Outdated, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.map_or(0, |clock| clock.encode().len()))
-            .map_err(|refusal| self.await_eviction(refusal))?;
+            .map_err(|refusal| self.await_eviction(refusal, &batch.records))?;
         self.fences.refuse(batch, &mut self.actions.replies);
         listed::void_if_stale(&mut batch.records, &self.applier);
         bound::refuse_stale(batch, &self.applier, &mut self.actions.replies);

@@ -2,7 +2,7 @@
 
 use crate::replica::Replica;
 use crate::replica::eviction::{DataSize, EvictionRules};
-use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::hold::{Obstacle, RefusalReason, WriteRefusal};
 use crate::replica::removers::Removal;
 use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::summary;
@@ -80,11 +80,12 @@ impl<C: Clone> Replica<C> {
         }
         let Some(excess) = self.due_eviction() else { return };
         self.removers[Removal::Eviction].pause(self.now);
-        let Some(victims) = self.next_victims(&rules, excess) else { return };
+        let mut remaining = excess;
+        let Some(victims) = self.next_victims(&rules, &mut remaining) else { return };
         if self.evictor.search.has_ended {
             self.evictor.crowded_until = self.now + CROWDED_MS;
         }
-        if !victims.is_empty() || self.evictor.search.is_exhausted {
+        if self.evictor.search.is_exhausted {
             self.account.owed_by_cache = 0;
         }
         if victims.is_empty() {
@@ -96,6 +97,7 @@ impl<C: Clone> Replica<C> {
         let proposed =
             self.record_clock(true).and_then(|()| self.propose_removal(Removal::Eviction, rules.record(&victims), 1));
         if proposed.is_ok() {
+            self.account.owed_by_cache = self.account.owed_by_cache.saturating_sub(excess.disk - remaining.disk);
             self.evictor.victims_in_flight = victims.len() as u64;
             self.evictor.progress_at = self.now;
             self.evictor.evicted_at = Some(self.now);
@@ -104,7 +106,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Returns `None` if the rules are outdated. No pending entry changes a victim, so the conditions will hold.
-    fn next_victims(&mut self, rules: &EvictionRules, excess: DataSize) -> Option<Vec<(Box<[u8]>, u64)>> {
+    fn next_victims(&mut self, rules: &EvictionRules, excess: &mut DataSize) -> Option<Vec<(Box<[u8]>, u64)>> {
         let limits = self.removers[Removal::Eviction].group_limits(&self.space());
         let pending: HashSet<&[u8], RandomState> = self.applier.staged_changes().collect();
         let store = self.applier.store();
@@ -132,7 +134,15 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Turns a refusal for lack of space into a wait, while eviction has keys to remove.
-    pub(super) fn await_eviction(&self, refusal: WriteRefusal) -> WriteRefusal {
+    pub(super) fn await_eviction(&mut self, refusal: WriteRefusal, records: &[u8]) -> WriteRefusal {
+        let is_evicting = self.removers[Removal::Eviction].is_in_flight(self.applier.applied());
+        if refusal.reason == RefusalReason::Persistent(Obstacle::Disk)
+            && self.account.owed_by_cache == 0
+            && !is_evicting
+        {
+            // The evictions so far have not made room for these records.
+            self.charge_cache(records);
+        }
         let may_gain_space = self.has_evicted_within(STALL_MS_MAX) && !self.measured_index().is_stopped();
         let makes_room = self.surroundings.eviction_rules.is_some()
             && !self.evictor.search.is_exhausted

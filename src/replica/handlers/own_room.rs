@@ -36,8 +36,11 @@ impl<C: Clone> Replica<C> {
         (report.slack - report.exit < signed(count.short_segment)).then(|| Arc::clone(&TEXT))
     }
 
-    /// Counts this node's room again, unless the disk is far from its limits.
+    /// Counts this node's room again, unless the disks are far from their limits.
     pub(in crate::replica) fn count_room_if_near(&mut self) {
+        if self.account.needed_voters.is_some_and(|needed| self.working_voters() != needed) {
+            self.survey_disks();
+        }
         if self.account.untested_bytes == 0 {
             self.count_room();
         }
@@ -134,7 +137,11 @@ impl<C: Clone> Replica<C> {
     }
 
     fn order_segments(&mut self) {
-        let orders = SpaceOrders { short_segments: self.short_segments(), reserve_extra: self.reserve_extra() };
+        let orders = SpaceOrders {
+            short_segments: self.short_segments(),
+            oversized_max: self.space_report().map_or(0, |report| unsigned(report.room)),
+            reserve_extra: self.reserve_extra(),
+        };
         let earlier = std::mem::replace(&mut *self.log.demand.orders.lock(), orders);
         let Some(short) = orders.short_segments else { return };
         if earlier.short_segments.is_none() {

@@ -95,9 +95,11 @@ impl<C: Clone> Replica<C> {
 
     /// Whether this node's disk takes the delete of a key, now or after its cleaning.
     pub(super) fn takes_small_removals(&self) -> bool {
-        !self.preparing.is_disk_full()
-            || self.log.spare_takes(REMOVAL_MAX / 8, Purpose::Remove, false)
-            || self.is_freeing_space()
+        if !self.preparing.is_disk_full() {
+            // A follower gets no delete before it has stored the large entry that precedes the delete.
+            return self.node.is_leader() || self.preparing.reason(self.now).is_none();
+        }
+        self.log.spare_takes(REMOVAL_MAX / 8, Purpose::Remove, false) || self.is_freeing_space()
     }
 
     /// Checks whether these records may be proposed although too few nodes have free space and a working disk.

@@ -18,6 +18,7 @@ use crate::storage::files::weight::RecordWeights;
 use crate::storage::files::{record, summary};
 use crate::storage::log::spare::REMOVAL_MAX;
 use smallvec::SmallVec;
+use std::cmp::Reverse;
 
 const ONLY_HEADROOM: &str = "the disk is full but for --headroom-bytes, which are kept for deletes and for the workers \
                              of queues; delete keys or enlarge the disk, and writes resume automatically";
@@ -72,9 +73,18 @@ impl<C: Clone> Replica<C> {
         if index >= last {
             return Cost::default();
         }
-        let first_known = self.account.costs.first().unwrap_or(last + 1);
-        let mut cost = self.account.costs.since(index + 1);
-        if index + 1 < first_known.min(self.log.first()) {
+        let first_priced = self.account.costs.first().unwrap_or(last + 1);
+        self.account.costs.since(index + 1).plus(self.unpriced_cost(index, first_priced))
+    }
+
+    /// The most that the entries after `index` and before `end` may cost, judged by their length alone.
+    fn unpriced_cost(&self, index: u64, end: u64) -> Cost {
+        let last = self.log.last().index;
+        let mut cost = Cost::default();
+        if index >= last {
+            return cost;
+        }
+        if index + 1 < end.min(self.log.first()) {
             // These entries have left the log. They are taken to have the mean size of the log's entries, and a snapshot
             // bounds their cost.
             let mean_bytes = self.log.log_bytes() / (last + 1 - self.log.first()).max(1);
@@ -83,7 +93,7 @@ impl<C: Clone> Replica<C> {
             cost = cost.plus(Cost { room: weight, weight });
         }
         let first = self.log.first().max(index + 1);
-        cost.plus(Cost::at_most(self.log.bytes(first, first_known.saturating_sub(first))))
+        cost.plus(Cost::at_most(self.log.bytes(first, end.saturating_sub(first))))
     }
 
     /// Whether the next commit can rely on this voter. A follower knows only its own links.
@@ -96,6 +106,10 @@ impl<C: Clone> Replica<C> {
         quorum::reached(&self.node.config().voters, |voter| self.takes_entries(voter))
     }
 
+    pub(super) fn working_voters(&self) -> usize {
+        self.node.config().voters.iter().filter(|voter| self.takes_entries(**voter)).count()
+    }
+
     /// Returns the voters that take entries. If those are no majority, returns the voters that respond, or else all.
     fn voters_with_room(&self) -> Voters {
         let voters = &self.node.config().voters;
@@ -106,16 +120,31 @@ impl<C: Clone> Replica<C> {
         voters.iter().filter(|voter| counts(**voter)).map(|voter| self.room_of(*voter)).collect()
     }
 
+    /// The bytes of log that leave this voter far from its limits.
+    fn untested_bytes_for(&self, voter: &VoterRoom) -> u64 {
+        // The first untested entry ends the record of prices.
+        let unreported = self.unpriced_cost(voter.report.applied, self.log.last().index + 1);
+        let distance = VoterRoom { unreported, ..*voter }.distance() - EARLY_SEGMENTS * signed(self.log.usual_bytes());
+        // Half of the distance is left for the entries that follow, until reports cover the untested ones.
+        unsigned(distance / COST_PER_BYTE_MAX / 2)
+    }
+
     /// Derives the state of the cluster's disks from the latest reports.
     pub(super) fn survey_disks(&mut self) {
         let own = self.own_room();
         let mut voters = self.voters_with_room();
         let segment = signed(self.log.usual_bytes());
-        let distance = voters.iter().map(VoterRoom::distance).fold(own.distance(), i64::min);
-        // Half of the distance is left for the entries that follow, until reports cover the untested ones.
-        self.account.untested_bytes = unsigned((distance - EARLY_SEGMENTS * segment) / COST_PER_BYTE_MAX / 2);
-
         let majority = quorum::majority(self.node.config().voters.len());
+        let own_budget = self.untested_bytes_for(&own);
+        let mut budgets: SmallVec<[u64; 5]> =
+            voters.iter().map(|voter| self.untested_bytes_for(voter).min(own_budget)).collect();
+        budgets.sort_unstable_by_key(|budget| Reverse(*budget));
+        let of_all = budgets.last().copied().unwrap_or(own_budget);
+        let of_majority = budgets.get(majority - 1).copied().unwrap_or(own_budget);
+        let has_tight_minority = of_all == 0 && of_majority > 0;
+        self.account.untested_bytes = if has_tight_minority { of_majority } else { of_all };
+        self.account.needed_voters = has_tight_minority.then(|| self.working_voters());
+
         let mut weakest_by = |key: &dyn Fn(&VoterRoom) -> i64| {
             voters.sort_unstable_by_key(|voter| -key(voter));
             voters.get(majority - 1).copied().unwrap_or(own)
@@ -128,7 +157,9 @@ impl<C: Clone> Replica<C> {
             if report.is_cleaning { report.room.max(report.slack) } else { report.room }
         });
         let weight_left = |VoterRoom { report, headroom, .. }: &VoterRoom| {
-            report.slack + report.tombstones - report.exit - signed(*headroom)
+            // The tombstones in the last segment stay until further entries follow.
+            let sweepable = if report.is_cleaning { report.tombstones } else { 0 };
+            report.slack + sweepable - report.exit - signed(*headroom)
         };
         let heaviest = weakest_by(&weight_left);
         let is_counted = heaviest.report.exit > 0 && self.is_count_in_force();
@@ -185,7 +216,7 @@ impl<C: Clone> Replica<C> {
     pub(super) fn refuses_producers_for_garbage(&self) -> bool {
         let own = self.own_room();
         let free_after_cleaning = own.report.slack + own.report.tombstones - own.report.exit;
-        let would_admit = free_after_cleaning > signed(own.headroom + self.log.usual_bytes());
+        let would_admit = free_after_cleaning > signed(own.headroom) + signed(self.log.usual_bytes());
         self.account.majority.is_in_headroom() && own.refuses_producers() && would_admit
     }
 

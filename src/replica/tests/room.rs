@@ -2,6 +2,8 @@
 
 use super::collections::{record, upgraded};
 use super::*;
+use crate::replica::eviction::EvictionRules;
+use crate::storage::files::expiry_field::{REAL, mark_evictable};
 use crate::storage::files::record::Op;
 
 const DISK_BYTES: u64 = 24 << 20;
@@ -38,7 +40,8 @@ impl Alone {
     /// Measures the disk before each turn.
     fn takes(&mut self, record: Vec<u8>) -> bool {
         self.measure_disk();
-        self.request(vec![Request::Write { slot: 0 }], record);
+        let timed = self.replica.node().term();
+        self.replica.handle(Event::Client(ClientBatch { timed, ..batch(vec![Request::Write { slot: 0 }], record) }));
         loop {
             if let Some(reply) = self.turn().replies.pop() {
                 return matches!(reply.outcome, Outcome::Written { .. });
@@ -74,6 +77,43 @@ fn short_jobs_that_fill_the_disk_can_be_deleted_in_any_order() {
     }
     alone.pass(100);
     assert!(alone.takes(push(0)));
+}
+
+/// Otherwise a follower could not store an entry that its leader has admitted, and all deletes would wait behind it.
+#[test]
+fn each_large_value_that_the_count_admits_gets_its_segment() {
+    let mut alone = on_a_small_disk();
+    let set = |bytes| record(&[Operation::Set { key: b"k", value: &vec![7; bytes] }.into()]);
+    // Garbage gives slack, but no free space.
+    for _ in 0..20 {
+        assert!(alone.takes(set(400_000)));
+    }
+    alone.measure_disk();
+    let free = alone.replica.surroundings.own_disk.free as usize;
+    let stored = (0..DISK_BYTES as usize).rev().step_by(200_000).find(|bytes| {
+        let is_stored = alone.takes(set(*bytes));
+        assert_eq!(alone.replica.preparing.reason(alone.replica.now), None, "{bytes} bytes");
+        is_stored
+    });
+    assert!(stored > Some(free), "{stored:?} bytes are stored, and {free} were free");
+}
+
+#[test]
+fn a_cache_of_short_values_evicts_as_much_as_its_large_batches_add() {
+    let mut alone = on_a_small_disk();
+    let eviction_rules = Some(Arc::new(EvictionRules { settings: Vec::new(), prefixes: Vec::new() }));
+    alone.replica.set_surroundings(Surroundings { eviction_rules, ..Surroundings::default() });
+    // Other data shortens the test.
+    for number in 0..16 {
+        assert!(alone.takes(record(&[Operation::Set { key: &[number], value: &[7; 900_000] }.into()])));
+    }
+    for entry in 0..14 {
+        let keys: Vec<_> = (entry * 6_000..(entry + 1) * 6_000).map(job).collect();
+        let life = mark_evictable(REAL + 3_600_000 + entry);
+        let sets = keys.iter().map(|key| Operation::SetWithLife { key, value: &[7; 40], life }.into());
+        assert!(alone.takes(record(&sets.collect::<Vec<Op<'_>>>())), "entry {entry} is refused");
+    }
+    assert!(alone.replica.evictor.evicted > 0);
 }
 
 #[test]
@@ -116,5 +156,5 @@ fn a_store_that_an_earlier_release_has_filled_goes_on_until_it_has_shrunk_once()
     }
     assert!(alone.replica.log.reserve.is_counted(), "{:?}", alone.replica.account.own);
     alone.workers.preparer.keep_reserve().expect("there is space");
-    assert!(alone.disk.list().expect("the disk works").contains(&"space-counted".to_owned()));
+    assert!(alone.disk.list().expect("the disk works").contains(&"space-counted.tmp".to_owned()));
 }

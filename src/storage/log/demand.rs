@@ -16,6 +16,8 @@ pub(crate) struct SegmentDemand {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SpaceOrders {
     pub(crate) short_segments: Option<ShortSegments>,
+    /// The count has room for an oversized segment up to this length, which may therefore take the space of the reserve.
+    pub(crate) oversized_max: u64,
     /// The bytes that the reserve should hold beyond its size. `None` leaves the reserve as it is.
     pub(crate) reserve_extra: Option<u64>,
 }
