@@ -484,8 +484,10 @@ etcd-differential: differential-build
 	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),100) $(DIFFERENTIAL) --nocapture etcd
 
 # QUEUE_NODE_MODULES, QUEUE_PYTHON and KUBE_APISERVER may name existing installations.
+# The part `backlog-upgrade` needs the last release, or the programs in OLD=DIR.
 queue-tests: $(if $(NEW),,build)
-	@$(FIND_APISERVER); tests/external/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
+	@old=$(if $(findstring backlog-upgrade,$(ARGS)),$(or $(OLD),$$($(BUILD_RELEASED)))) || exit 1; \
+	$(FIND_APISERVER); tests/external/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv $${old:+--old "$$old"} \
 	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
 
 move-test: $(if $(NEW),,build) bullmq

@@ -101,7 +101,7 @@ class ApexKV(Store):
         self.etcd_ports = [scratch.port() for _ in range(nodes if etcd_api else 0)]
         self.sentinel_ports = [scratch.port() for _ in range(nodes if sentinels else 0)]
         self.admin_ports = [scratch.port() for _ in range(nodes)]
-        self.folders = [scratch.new_folder("apexkv") for _ in range(nodes)]
+        self.folders = [self.new_data_folder(node) for node in range(nodes)]
         self.peers = [f"{HOST}:{scratch.port()}" for _ in range(nodes)]
         for node, peer in enumerate(self.peers):
             command = [server or programs / "apexkv", "--id", peer, *self.peer_flags(node), "--data-dir", self.folders[node]]
@@ -114,6 +114,9 @@ class ApexKV(Store):
             self.nodes.append(scratch.start(command, {**(environment or {}), **self.node_environment(node)}))
         self.client_flags = ["-o", "json", "--endpoints", ",".join(map(self.address, range(nodes)))]
         self.client = [str(programs / "apexkv-client"), *self.client_flags]
+
+    def new_data_folder(self, node: int) -> Path:
+        return self.scratch.new_folder("apexkv")
 
     def peer_flags(self, node: int) -> list[str]:
         """How a node finds the others."""

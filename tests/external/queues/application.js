@@ -28,14 +28,14 @@ function concurrently(count, task) {
   return Promise.all(Array.from({ length: count }, task));
 }
 
-// Calls `send` until the input closes, and records the number that it returns.
+// Calls `send` until the input closes, and records the number or the numbers that it returns.
 async function sendPaced(send) {
   const pause = (PRODUCERS * 1000) / Number(process.env.QUEUE_RATE);
   process.stdin.resume();
   await concurrently(PRODUCERS, async () => {
     while (!process.stdin.readableEnded) {
       try {
-        record("sent", await send());
+        for (const number of [await send()].flat()) record("sent", number);
       } catch (error) {
         record("unconfirmed", error.message);
       }

@@ -1,10 +1,13 @@
 // A BullMQ application for workload.py, which describes its roles, its environment and its journal.
 // `speed PORT JOBS` prints how many jobs per second are added, and then processed, at one server.
 "use strict";
+const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
 const { address, concurrently, record, recordErrors, sendPaced } = require("./application");
 
 const SPEED_CONCURRENCY = 50;
+const CLEANED_PER_CALL = 100;
+const BATCH = Number(process.env.QUEUE_BATCH ?? 0);
 const PADDING = process.env.QUEUE_PADDING ?? "x".repeat(200);
 
 // BullMQ reports failed commands as events, and carries on.
@@ -20,12 +23,27 @@ function jobOptions(number) {
 async function produce() {
   const queue = recordErrors(new Queue("jobs", { connection: address() }));
   let next = 0;
-  await sendPaced(async () => {
+  const sendOne = async () => {
     const number = next++;
     await queue.add("job", { number, padding: PADDING }, jobOptions(number));
     return number;
-  });
+  };
+  const sendBatch = async () => {
+    const numbers = Array.from({ length: BATCH }, () => next++);
+    await queue.addBulk(numbers.map((number) => ({ name: "job", data: { number, padding: PADDING }, opts: jobOptions(number) })));
+    return numbers;
+  };
+  await sendPaced(BATCH ? sendBatch : sendOne);
   await queue.close();
+}
+
+// Removes finished jobs, and exits at the first error.
+async function clean() {
+  const queue = new Queue("jobs", { connection: address() });
+  for (;;) {
+    const removed = await queue.clean(0, CLEANED_PER_CALL, "completed");
+    if (removed.length < CLEANED_PER_CALL) await sleep(50);
+  }
 }
 
 async function work() {
@@ -60,4 +78,4 @@ async function speed(port, jobs) {
 }
 
 const [role, ...numbers] = process.argv.slice(2);
-({ produce, work, speed })[role](...numbers.map(Number));
+({ produce, work, clean, speed })[role](...numbers.map(Number));

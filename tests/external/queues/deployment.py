@@ -85,9 +85,9 @@ class Deployment(ApexKV):
             output([self.server, "certs", "--dir", self.certs, "nodes", *self.peers])
         return {"APEXKV_TLS_DIR": str(self.certs / self.peers[node].replace(":", "-"))}
 
-    def client_environment(self, port: int) -> dict[str, str]:
-        """For applications that connect to `port`."""
-        scheme = "rediss" if self.uses_tls else "redis"
+    def client_environment(self, port: int, is_proxy: bool = False) -> dict[str, str]:
+        """For applications that connect to `port`. A proxy takes no TLS."""
+        scheme = "rediss" if self.uses_tls and not is_proxy else "redis"
         environment = {"QUEUE_URL": f"{scheme}://{self.login}{HOST}:{port}", "QUEUE_SENTINELS": ""}
         if self.uses_tls:
             environment |= dict.fromkeys(["SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"], str(self.ca))

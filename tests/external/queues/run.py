@@ -13,6 +13,9 @@ The first seven parts are the default, and `make restart-test` runs the part res
                   without an error, and that deletes free the space. It needs root or user namespaces
   undo            the manual's drill: FLUSHALL under BullMQ. Demands that every job from before it runs
   speed           BullMQ's speed, beside that on Redis
+  backlog         behind `apexkv proxy`, once a backlog has filled ext4 disks while a voter is dead. Demands that the
+                  workers drain it without an error, that kept jobs can be cleaned, and that writes resume. It needs root
+  backlog-upgrade like backlog, on disks that the release in --old has filled. Demands that the upgrade refuses nothing
   learner         like failover, but at a learner, so that any voter is killed
   stalls          on Redis and ApexKV, while disks stall. Only counts
   soak            for an hour, while one node is killed twice a minute. Demands the same as failover, and that the
@@ -40,6 +43,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from backlog import CASES, UPGRADES, on_ext4
 from deployment import Access
 from full import DELETIONS, QUEUES, when_full
 from outage import through_outages
@@ -70,6 +74,8 @@ PARTS = {
     "full": Part(when_full, [*QUEUES, *DELETIONS]),
     "undo": Part(undo_flush, ["bullmq"]),
     "speed": Part(compare_speed, ["bullmq"]),
+    "backlog": Part(partial(on_ext4, CASES), list(CASES)),
+    "backlog-upgrade": Part(partial(on_ext4, UPGRADES), list(UPGRADES)),
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "stalls": Part(compare_stalls, [*COMMON, "phpredis", "sidekiq-1s", "sidekiq-3s"]),
     "soak": Part(soak, [*JOB_QUEUES, "subscriber"]),
@@ -101,7 +107,7 @@ def parse_flags() -> argparse.Namespace:
     add("--scratch-in", type=Path, default="target", help="directory for the data and the logs, on a real disk")
     add("--keep", action="store_true", help="keep them after a success too")
     add("--part", nargs="+", type=current_name, choices=PARTS, default=list(PARTS)[:7], help="the parts to run")
-    add("--only", nargs="+", choices=[*PROGRAMS, *DELETIONS, "speed"], help="what to run in them, instead of all")
+    add("--only", nargs="+", choices=[*PROGRAMS, *DELETIONS, "batches", "kept", *UPGRADES, "speed"], help="what to run in them, instead of all")
     add("--changes", type=count, default=100, help="changes of leader in the parts failover and learner")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
     add("--restarts", type=count, default=30, help="restarts or kills in the last seven parts")
@@ -117,7 +123,8 @@ def parse_flags() -> argparse.Namespace:
     add("--patience", type=count, default=120, help="seconds without progress after which the remaining jobs count as lost")
     add("--jobs", type=count, default=10_000, help="jobs in each run of the speed comparison")
     add("--rounds", type=count, default=5, help="rounds of such runs")
-    add("--old", type=folder, metavar="DIR", help="folder of another apexkv for the speed comparison")
+    add("--old", type=folder, metavar="DIR", help="folder of the last release, for the parts speed and backlog-upgrade")
+    add("--disk-mib", type=count, default=64, help="the smallest disk in the part backlog; from 4400 on, segments have 64 MiB")
     return parser.parse_args()
 
 
@@ -125,7 +132,7 @@ def is_installed(name: str, options: argparse.Namespace) -> bool:
     """A missing program is an error if --only names it, and otherwise a warning."""
     sidekiq = (["ruby", "-e", "require 'sidekiq'"], "install Sidekiq 6; on Debian 12, ruby-sidekiq")
     probes = {
-        **dict.fromkeys(["sidekiq", "sidekiq-deferred", "sidekiq-1s", "sidekiq-3s"], sidekiq),
+        **dict.fromkeys(["sidekiq", "sidekiq-deferred", "sidekiq-1s", "sidekiq-3s", "batches"], sidekiq),
         "rq": ([sys.executable, "-c", "import rq"], "install rq for QUEUE_PYTHON"),
         "phpredis": (["php", "--ri", "redis"], "install phpredis; on Debian, php-cli and php-redis"),
         "kubernetes": ([options.kube_apiserver, "--version"], "install micromamba, or set KUBE_APISERVER"),

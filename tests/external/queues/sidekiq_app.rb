@@ -8,6 +8,7 @@ HOST = "127.0.0.1"
 PADDING = ENV.fetch("QUEUE_PADDING", "x" * 200)
 QUEUE = "timeout-#{TIMEOUT}"
 DEFERS = ENV.key?("QUEUE_DEFERS")
+BATCH = ENV.fetch("QUEUE_BATCH", 0).to_i
 
 def record(event, detail = "")
   File.write(ENV["QUEUE_JOURNAL"], "#{event} #{detail.to_s.tr("\n", " ")}\n", mode: "a")
@@ -40,10 +41,16 @@ def redis_options
   options
 end
 
+def produce_batch(numbers)
+  Sidekiq::Client.push_bulk("class" => Job, "args" => numbers.map { |number| [number, PADDING] })
+  numbers.each { |number| record("sent", number) }
+end
+
 def produce
   Sidekiq.configure_client { |config| config.redis = redis_options }
   (0..).each do |number|
     break if IO.select([$stdin], [], [], 1 / ENV["QUEUE_RATE"].to_f)
+    next produce_batch(number * BATCH...(number + 1) * BATCH) if BATCH > 0
     DEFERS ? Job.perform_in(0.1, number, PADDING) : Job.perform_async(number, PADDING)
     record("sent", number)
   rescue StandardError => error

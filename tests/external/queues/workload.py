@@ -5,6 +5,7 @@ runs them. A counter has no workers: it sends increments. All connect through th
 QUEUE_URL, and append to the file QUEUE_JOURNAL as journal.py describes. The libraries have their default options,
 unless QUEUE_RECOVERS asks them to recover interrupted jobs quickly, or QUEUE_FORGETS to keep no finished ones.
 QUEUE_PADDING replaces the payload of the jobs. With QUEUE_DEFERS, jobs are delayed, prioritized or retried.
+With QUEUE_BATCH, each call of the producer sends so many jobs.
 """
 
 import contextlib
