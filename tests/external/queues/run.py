@@ -107,7 +107,8 @@ def parse_flags() -> argparse.Namespace:
     add("--scratch-in", type=Path, default="target", help="directory for the data and the logs, on a real disk")
     add("--keep", action="store_true", help="keep them after a success too")
     add("--part", nargs="+", type=current_name, choices=PARTS, default=list(PARTS)[:7], help="the parts to run")
-    add("--only", nargs="+", choices=[*PROGRAMS, *DELETIONS, "batches", "kept", *UPGRADES, "speed"], help="what to run in them, instead of all")
+    cases = [*PROGRAMS, *DELETIONS, "batches", "kept", *UPGRADES, "speed"]
+    add("--only", nargs="+", choices=cases, help="what to run in them, instead of all")
     add("--changes", type=count, default=100, help="changes of leader in the parts failover and learner")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
     add("--restarts", type=count, default=30, help="restarts or kills in the last seven parts")
