@@ -426,6 +426,21 @@ impl World {
         }
     }
 
+    /// A worker thread keeps a message, and the files that it pins, for at most [`SILENCE`].
+    fn encode_queue(&mut self, number: usize) {
+        let from = self.network.connections[number].from;
+        for packet in std::mem::take(&mut self.network.connections[number].queue) {
+            let packet = match packet {
+                Packet::Late(outgoing) => match self.encode(from, &outgoing) {
+                    Some(bytes) => Packet::Bytes(bytes),
+                    None => return,
+                },
+                other => other,
+            };
+            self.network.connections[number].queue.push_back(packet);
+        }
+    }
+
     fn enqueue(&mut self, number: usize, packet: Packet) {
         let PeerConnection { from, to, last_arrival, .. } = self.network.connections[number];
         let at = last_arrival.max(self.now + self.latency(from, to));
@@ -441,6 +456,9 @@ impl World {
             self.network.connections[number];
         if self.is_blocked(from, to) {
             let at = self.network.blocked[from][to];
+            if at > self.now + SILENCE && self.alive(from, sender_incarnation) {
+                self.encode_queue(number);
+            }
             return self.schedule(at, SimEvent::Deliver(number));
         }
         let Some(packet) = self.network.connections[number].queue.pop_front() else { return };
