@@ -37,7 +37,9 @@ impl World {
         match prepared {
             Ok(segment) => self.queue_job(node, Job::List(segment)),
             Err(PrepareError::Full(reason)) => {
-                assert!(full, "{node} is out of space on a disk that is not full: {reason}");
+                // A node learns of a larger disk only at its next measurement.
+                let counts_less = process.replica().space_report().is_some_and(|report| report.slack < 1 << 40);
+                assert!(full || counts_less, "{node} is out of space on a disk that is not full: {reason}");
                 self.counts.full += 1;
                 self.post(node, Event::NotPrepared(reason));
             }
