@@ -125,6 +125,11 @@ impl TrackedCache {
     pub(crate) fn flush(&self) {
         self.caches.change(|table| table.flush(self.id));
     }
+
+    /// Flushes a cache that may hold keys which this node has never remembered.
+    pub(crate) fn flush_unknown(&self) {
+        self.caches.change(|table| table.flush_unknown(self.id));
+    }
 }
 
 impl Drop for TrackedCache {

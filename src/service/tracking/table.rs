@@ -210,6 +210,11 @@ impl TrackingTable {
         self.send(id);
     }
 
+    pub(super) fn flush_unknown(&mut self, id: u64) {
+        cache_of(&mut self.clients, id).must_flush = true;
+        self.flush(id);
+    }
+
     pub(super) fn flush_all(&mut self) {
         for id in Vec::from_iter(self.clients.keys().copied()) {
             self.flush(id);

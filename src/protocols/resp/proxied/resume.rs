@@ -103,7 +103,8 @@ pub(super) fn run(
         Err(_) => return Err(Exit::Detach),
     }
     if let Some(tracking) = &state.tracking {
-        tracking.flush();
+        // Only the earlier attachments have known the cached keys.
+        tracking.flush_unknown();
     }
     Ok(Resumed { preamble, doubtful_bytes: if path.is_logged { 0 } else { greeting.resent_bytes as usize } })
 }

@@ -190,6 +190,10 @@ impl Tracking {
         self.cache.flush();
     }
 
+    pub(super) fn flush_unknown(&self) {
+        self.cache.flush_unknown();
+    }
+
     /// Ends it with its connection. Another one that got the invalidations would not notice that by itself.
     pub(super) fn disconnect(self) {
         if self.redirect_id() > 0 {
