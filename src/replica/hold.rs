@@ -61,6 +61,10 @@ impl WriteRefusal {
         WriteRefusal { counter: Some(counter), ..self }
     }
 
+    pub(crate) fn is_persistent(&self) -> bool {
+        matches!(self.reason, RefusalReason::Persistent(_))
+    }
+
     /// Whether the shortage ends by itself.
     pub(crate) fn is_temporary(&self) -> bool {
         matches!(
@@ -70,7 +74,7 @@ impl WriteRefusal {
     }
 }
 
-/// A batch of which nothing has been executed yet.
+/// A batch, or the rest of one, of which nothing has been executed yet.
 #[derive(Debug)]
 pub(crate) struct HeldBatch<C> {
     pub(crate) batch: ClientBatch<C>,

@@ -1,10 +1,10 @@
 //! The path of a client's batch into the log: the checks before a proposal, and the hold queue during a temporary
 //! shortage.
 
-use crate::raft::EntryId;
-use crate::replica::event::ClientBatch;
+use crate::raft::{EntryId, ReadTicket};
+use crate::replica::event::{ClientBatch, Request};
 use crate::replica::hold::{HeldBatch, Obstacle, RefusalReason, WriteRefusal};
-use crate::replica::outcome::{Busy, Cause, Outcome};
+use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
 use crate::replica::time::{HANDOVER, TIME_UNKNOWN};
 use crate::replica::waiting::PendingRequests;
 use crate::replica::{PERMISSIONS_CHANGED, Replica, bound, listed};
@@ -86,24 +86,93 @@ impl<C: Clone> Replica<C> {
                 self.refuse(&batch, refusal, true);
                 return true;
             }
+            Err(refusal) if self.admission_control && refusal.is_persistent() && batch.is_divisible() => {
+                return self.submit_singly(batch, deadline);
+            }
             Err(refusal) => self.refuse(&batch, refusal, false),
         }
+        self.begin_barrier(batch, deadline);
+        true
+    }
+
+    fn begin_barrier(&mut self, batch: ClientBatch<C>, deadline: Deadline<Duration>) {
         if let Some(slot) = batch.barrier
             && let Some(ticket) = self.node.read()
         {
             self.waiting.add_read(batch.client, slot, ticket, deadline, None);
         }
+    }
+
+    /// Like [`Replica::submit`], but each write gets its own verdict. On a shared connection, the DEL and the GET beside
+    /// a refused SET belong to other threads.
+    fn submit_singly(&mut self, mut batch: ClientBatch<C>, deadline: Deadline<Duration>) -> bool {
+        let records = std::mem::take(&mut batch.records);
+        let bound_term = record::bound_term(&records);
+        let bound_copy = |records: &[u8]| {
+            let mut copy = records.to_vec();
+            bound_term.inspect(|term| record::bind_term(&mut copy, *term));
+            copy
+        };
+        let mut rest = &records[..];
+        let mut requests = std::mem::take(&mut batch.requests).into_iter();
+        while let Some(request) = requests.next() {
+            let is_lookup = matches!(request, Request::Lookup { .. });
+            batch.requests.push(request);
+            if is_lookup {
+                continue;
+            }
+            let length = record::length_unchecked(rest);
+            batch.records = bound_copy(&rest[..length]);
+            match self.write(&mut batch, deadline) {
+                Ok(()) => {}
+                Err(refusal) if refusal.is_temporary() => {
+                    batch.requests.extend(requests);
+                    batch.records = bound_copy(rest);
+                    let blocks = self.held.push_front(HeldBatch { batch, deadline, refusal });
+                    return !blocks;
+                }
+                // The lookups before it go with the next write.
+                Err(refusal) => {
+                    let slot = batch.requests.pop().expect("it has just been added").slot();
+                    let outcome = self.note_refusal(refusal);
+                    self.actions.replies.push(Reply { client: batch.client.clone(), slot, outcome });
+                }
+            }
+            rest = &rest[length..];
+        }
+        self.begin_lookups(&mut batch, deadline);
+        self.begin_barrier(batch, deadline);
         true
     }
 
+    /// Has the lookups answered that no write follows. They see the batch's writes, and the client sends no later one
+    /// before their replies.
+    fn begin_lookups(&mut self, batch: &mut ClientBatch<C>, deadline: Deadline<Duration>) {
+        for request in std::mem::take(&mut batch.requests) {
+            let Request::Lookup { slot, key } = request else { unreachable!("each write has had its verdict") };
+            let Some(ticket) = self.node.read() else {
+                let outcome = Outcome::NotLeader { leader: None };
+                self.actions.replies.push(Reply { client: batch.client.clone(), slot, outcome });
+                continue;
+            };
+            let ticket = ReadTicket { index: ticket.index.max(self.node.last().index), ..ticket };
+            self.waiting.add_lookup(batch.client.clone(), slot, key, ticket, deadline);
+        }
+    }
+
     fn refuse(&mut self, batch: &ClientBatch<C>, refusal: WriteRefusal, with_barrier: bool) {
+        let outcome = self.note_refusal(refusal);
+        PendingRequests::refuse(batch, &outcome, with_barrier, &mut self.actions.replies);
+    }
+
+    fn note_refusal(&mut self, refusal: WriteRefusal) -> Outcome {
         if let RefusalReason::Persistent(obstacle) = refusal.reason {
             self.held.last_obstacle = Some(obstacle);
         }
         if let Some(counter) = refusal.counter {
             counter(&self.metrics).increment();
         }
-        PendingRequests::refuse(batch, &Outcome::Busy(refusal.busy), with_barrier, &mut self.actions.replies);
+        Outcome::Busy(refusal.busy)
     }
 
     /// Proposes the writes of a batch. If that fails because of a temporary shortage, the batch is unchanged.

@@ -100,7 +100,8 @@ impl<C: Clone> Replica<C> {
         // Within an entry, nobody could tell which values were live before it. A backup also needs the time.
         let may_pin = !self.applier.is_within_entry() && !self.clock.real.is_waiting();
         let pin = may_pin.then_some(|| timed(self.log.state_at(&self.applier)));
-        self.waiting.release_reads(confirmed_round, self.applier.applied(), pin, &mut self.actions.replies);
+        let store = may_pin.then(|| self.applier.store());
+        self.waiting.release_reads(confirmed_round, self.applier.applied(), pin, store, &mut self.actions.replies);
         let Some(pin) = pin else { return };
         let has_state = !self.without_state && !self.snapshots.is_installing() && self.node.fork().is_none();
         for EntriesRequest { after, answer } in self.entry_pins.drain(..).filter(|_| has_state) {

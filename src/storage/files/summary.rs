@@ -44,7 +44,7 @@ pub(crate) fn mark_chained(record: &mut [u8]) {
     LE::write_u24(&mut record[SUMMARY_AT..], CHAINED);
 }
 
-pub(super) fn is_chained(record: &[u8]) -> bool {
+pub(crate) fn is_chained(record: &[u8]) -> bool {
     LE::read_u24(&record[SUMMARY_AT..]) == CHAINED
 }
 

@@ -69,6 +69,7 @@ mod permissions;
 mod pools;
 mod read_only;
 pub(crate) mod redelivery;
+mod refusals;
 mod replies;
 mod responders;
 mod restarts;
