@@ -9,8 +9,6 @@
 
 use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{database, integer};
-use crate::commands::receipts;
-use crate::commands::settings::FLUSH_REQUIRES_ADMIN;
 use crate::commands::strings::{distinct, one_or_zero};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::meter::Meter;
@@ -23,17 +21,9 @@ use crate::service::replies::packed::{ListShape, Mark};
 use crate::service::replies::reply::{PackedList, Reply, WriteResult};
 use crate::storage::files::event_list::EventClass;
 use crate::storage::files::expiry_field::unmark_evictable;
-use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::DATABASE_COUNT;
-use apexkv_client::user::Need;
-use std::ops::Range;
 
 const SAME_OBJECT: &str = "source and destination objects are the same";
-/// FLUSHDB lists this many keys at a time.
-const FLUSH_KEYS: usize = 1_000;
-/// Bytes of removals in one entry of FLUSHDB. A longer record would not fit on a full disk.
-const FLUSH_BYTES: usize = 16 << 10;
 /// The memory of a listed name that a script has unpacked, besides the packed name.
 const NAME_OVERHEAD: usize = 112;
 /// A page of SCAN ends early once it takes this part of the memory that its run has left.
@@ -297,61 +287,4 @@ pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult
     }
     let chosen = rand::random_range(0..names.len());
     Ok(Reply::bytes(&names[chosen]))
-}
-
-pub(super) fn flushdb<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    flush(txn, args, txn.database..txn.database + 1)
-}
-
-pub(super) fn flushall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let database_count = if txn.has_feature(Feature::Collections)? { DATABASE_COUNT } else { 1 };
-    flush(txn, args, 0..database_count)
-}
-
-/// Outside a transaction, each run removes some keys, until none is left. In a transaction it removes all or none.
-fn flush(txn: &mut Txn<'_>, args: &Args<'_>, databases: Range<u8>) -> CommandResult<'static> {
-    let is_valid = match args.len() {
-        1 => true,
-        2 => args.is(1, "SYNC") || args.is(1, "ASYNC"),
-        _ => false,
-    };
-    if !is_valid {
-        return Err(SYNTAX.into());
-    }
-    if !txn.permissions.include(Need::Admin)
-        && txn.has_feature(Feature::Settings)?
-        && FLUSH_REQUIRES_ADMIN.read(txn)? == b"yes"
-    {
-        return Err(Stop::Abort(Fault::coded("NOPERM only admins may flush, because flush-requires-admin is set")));
-    }
-    let mut bytes = 0;
-    for database in databases {
-        let txn = &mut txn.in_database(database);
-        // Receipts go first, or an item could return to a list that was already removed.
-        for key in receipts::keys(txn)? {
-            bytes += Operation::End { key: &key, version: 0 }.bytes();
-            if bytes > FLUSH_BYTES && !txn.is_nested {
-                txn.run_again()?;
-                return Ok(Reply::OK);
-            }
-            receipts::cancel(txn, &key)?;
-        }
-        let mut after = Box::default();
-        let mut has_more = true;
-        while has_more {
-            let (names, more) = txn.names(&[], &after, FLUSH_KEYS)?;
-            for key in names {
-                let is_first = bytes == 0;
-                bytes += Operation::End { key: &txn.stored_key(&key)?, version: 0 }.bytes();
-                if bytes > FLUSH_BYTES && !is_first && !txn.is_nested {
-                    txn.run_again()?;
-                    return Ok(Reply::OK);
-                }
-                txn.remove(&key)?;
-                after = key;
-            }
-            has_more = more;
-        }
-    }
-    Ok(Reply::OK)
 }

@@ -32,6 +32,7 @@ pub(crate) mod dump;
 pub(crate) mod errors;
 mod expiry;
 mod field_expiry;
+mod flush;
 mod functions;
 mod geo;
 mod hashes;
@@ -121,8 +122,8 @@ static TABLE: &[Command] = &[
     Command::new("keys", 2, KeySpec::None, READ | DIRECT, keys::keys).counted_as(Metric::Scan),
     Command::new("scan", -2, KeySpec::None, READ | DIRECT, keys::scan).counted_as(Metric::Scan),
     Command::new("randomkey", 1, KeySpec::None, READ | DIRECT, keys::randomkey).counted_as(Metric::Scan),
-    Command::new("flushdb", -1, KeySpec::None, WRITE | LONG, keys::flushdb),
-    Command::new("flushall", -1, KeySpec::None, WRITE | LONG, keys::flushall),
+    Command::new("flushdb", -1, KeySpec::None, WRITE | LONG, flush::flushdb),
+    Command::new("flushall", -1, KeySpec::None, WRITE | LONG, flush::flushall),
     Command::new("expire", -3, KeySpec::First, WRITE, |txn, args| expiry::expire(txn, args, 1000)),
     Command::new("pexpire", -3, KeySpec::First, WRITE, |txn, args| expiry::expire(txn, args, 1)),
     Command::new("expireat", -3, KeySpec::First, WRITE, |txn, args| expiry::expireat(txn, args, 1000)),

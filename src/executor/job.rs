@@ -4,7 +4,7 @@ use crate::executor::loader::Load;
 use crate::executor::numbered::NumberedRequest;
 use crate::executor::shortage::Shortage;
 use crate::keyspace::overlay::OwnedMessage;
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::txn::{StepPosition, Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::deadline::Deadline;
@@ -103,6 +103,8 @@ pub(crate) struct ScheduledJob<J> {
     pub(crate) deadline: Deadline,
     /// Whether a part of the job has taken effect. Only for jobs that need several entries.
     pub(crate) has_begun: bool,
+    /// Where such a job goes on.
+    pub(super) step_position: Option<Box<StepPosition>>,
     pub(super) retry: Retry,
     /// Whether a long run of the job has been aborted.
     pub(super) has_aborted: bool,
@@ -138,6 +140,7 @@ impl<J> ScheduledJob<J> {
             job,
             deadline,
             has_begun: false,
+            step_position: None,
             retry: Retry::Together,
             has_aborted: false,
             torn_runs: 0,

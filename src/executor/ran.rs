@@ -20,7 +20,7 @@ pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
 /// Runs a job once. A numbered job that must not run, or must have no effect, goes back to the client's node.
 pub(super) fn run_job<J: Job>(
-    ScheduledJob { job, final_abort, retry, shortage, .. }: &mut ScheduledJob<J>,
+    ScheduledJob { job, final_abort, retry, shortage, step_position, .. }: &mut ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
     permissions: &Permissions,
     shared: &SharedState,
@@ -44,6 +44,7 @@ pub(super) fn run_job<J: Job>(
         overlay.open_balance();
     }
     overlay.allows_optional_writes = *retry < Retry::WithoutOptionalWrites;
+    overlay.step_position.clone_from(step_position);
     let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
     if let Err(Stop::Abort(fault)) = &result
         && job.may_be_killed()

@@ -529,6 +529,7 @@ impl<J: Job> Scheduler<J> {
                 task.retry = Retry::WithoutExpiry;
             } else if has_succeeded && command.effects.runs_again {
                 task.has_begun |= command.effects.changes;
+                task.step_position = command.effects.step_position.take().or(task.step_position.take());
             } else {
                 command.finish(outcome, clients.len() > 1, group.term, finished);
                 continue;

@@ -3,7 +3,7 @@
 
 use crate::keyspace::entry::Names;
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::{database_key, is_reserved};
+use crate::storage::files::reserved::{self, database_key, is_reserved};
 use crate::storage::index::store::{Store, prefix_end};
 
 /// Returns the operation with another key.
@@ -61,6 +61,18 @@ pub(super) fn count_after(store: &Store, prefix: &[u8], after: &[u8]) -> u64 {
     }
     let index = store.index();
     index.rank_in(None, end.as_deref()).saturating_sub(index.rank(start))
+}
+
+/// Returns the last key that [`stored_keys`] would find without limits.
+pub(super) fn last_key(store: &Store, prefix: &[u8]) -> Option<Box<[u8]>> {
+    let index = store.index();
+    let last_before = |end: Option<&[u8]>| {
+        let rank = index.rank_in(None, end).checked_sub(1)?;
+        index.range(rank..rank + 1).next().map(|entry| Box::<[u8]>::from(entry.key()))
+    };
+    let last = last_before(prefix_end(prefix).as_deref())?;
+    let last = if is_reserved(&last) && !is_reserved(prefix) { last_before(Some(reserved::PREFIX))? } else { last };
+    last.starts_with(prefix).then_some(last)
 }
 
 /// Returns the number of keys in a database.

@@ -166,6 +166,12 @@ impl Meter {
         if bytes <= COMMAND_BYTES_MIN || self.fits(total, copied) { Ok(()) } else { Err(self.out_of_memory()) }
     }
 
+    /// Whether the run may take `bytes` more without waiting.
+    pub(crate) fn can_afford(&self, bytes: usize) -> bool {
+        let total = bytes.saturating_add(self.held + self.working);
+        self.fits(total, total - self.heap)
+    }
+
     /// Returns how much the run may allocate before it asks again.
     pub(crate) fn memory_left(&self) -> usize {
         let total = self.held + self.working;
@@ -177,8 +183,7 @@ impl Meter {
     }
 
     fn check_room(&self, bytes: usize) -> Result<(), Stop> {
-        let total = bytes.saturating_add(self.held + self.working);
-        if self.fits(total, total - self.heap) { Ok(()) } else { Err(self.out_of_memory()) }
+        if self.can_afford(bytes) { Ok(()) } else { Err(self.out_of_memory()) }
     }
 
     /// See [`RunMemory::cover`].

@@ -6,7 +6,7 @@ use crate::keyspace::balance::{Balance, UsedKey};
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::cells::{Cell, CellState, Cells, Key, OpenCollection};
 use crate::keyspace::cold_reads::ColdReads;
-use crate::keyspace::database::{count_after, key_count};
+use crate::keyspace::database::{count_after, key_count, last_key};
 use crate::keyspace::element_changes::ElementChanges;
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
@@ -17,7 +17,8 @@ use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, changed_keys, used_keys};
 use crate::keyspace::txn::{
-    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, NewValue, Reason, Stop,
+    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, NewValue, Reason, StepPosition,
+    Stop,
 };
 use crate::replica::time::ClockSample;
 use crate::service::budgets::senders::{ConnectionId, Senders};
@@ -89,6 +90,8 @@ pub(crate) struct RunEffects {
     /// Whether its entry changes a key, or holds a message or an event.
     pub(crate) changes: bool,
     pub(crate) runs_again: bool,
+    /// Where the next run goes on, if this run has moved that position.
+    pub(crate) step_position: Option<Box<StepPosition>>,
     /// See [`KeyspaceView::begin_optional_write`].
     pub(crate) has_optional_write: bool,
     /// The messages for the feed, and those for its entry. One of the two is empty.
@@ -163,6 +166,7 @@ pub(crate) struct Overlay<'a, 'b> {
     /// Whether the run reads the applied state itself, where an overdue key still exists.
     is_solo: bool,
     pub(crate) allows_optional_writes: bool,
+    pub(crate) step_position: Option<Box<StepPosition>>,
     pub(crate) cold_reads: RefCell<ColdReads>,
     effects: RunEffects,
     /// Only while space is short.
@@ -195,6 +199,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             rerun: OnceCell::new(),
             is_solo: false,
             allows_optional_writes: true,
+            step_position: None,
             cold_reads: RefCell::default(),
             effects: RunEffects::default(),
             balance: None,
@@ -910,6 +915,10 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(self.base.source.store().map_or(0, |store| count_after(store, prefix, after)))
     }
 
+    fn last_key(&self, prefix: &[u8]) -> Result<Option<Box<[u8]>>, Stop> {
+        Ok(self.base.source.store().and_then(|store| last_key(store, prefix)))
+    }
+
     fn count(&mut self, database: u8) -> Result<u64, Stop> {
         self.anchor().is_timed = true;
         let stored = if database == 0 { self.base.source.count() } else { key_count(self.applied(), database) };
@@ -982,9 +991,18 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.allows_optional_writes
     }
 
-    fn run_again(&mut self) -> Result<(), Stop> {
+    fn run_again(&mut self, position: Option<StepPosition>) -> Result<(), Stop> {
         self.effects.runs_again = true;
+        self.effects.step_position = position.map(Box::new);
         Ok(())
+    }
+
+    fn step_position(&self) -> Option<&StepPosition> {
+        self.step_position.as_deref()
+    }
+
+    fn has_effects(&self) -> bool {
+        self.effects.are_visible()
     }
 
     fn values(&self) -> Option<&Values> {

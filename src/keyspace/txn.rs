@@ -184,6 +184,9 @@ pub(crate) trait KeyspaceView {
     fn count_after(&self, _prefix: &[u8], _after: &[u8]) -> Result<u64, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    fn last_key(&self, _prefix: &[u8]) -> Result<Option<Box<[u8]>>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
     fn count(&mut self, _database: u8) -> Result<u64, Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -211,8 +214,15 @@ pub(crate) trait KeyspaceView {
     fn begin_optional_write(&mut self) -> bool {
         false
     }
-    fn run_again(&mut self) -> Result<(), Stop> {
+    fn run_again(&mut self, _position: Option<StepPosition>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
+    }
+    fn step_position(&self) -> Option<&StepPosition> {
+        None
+    }
+    /// Whether the run has changed a key or published.
+    fn has_effects(&self) -> bool {
+        false
     }
     fn store(&self) -> Result<&Values, Stop> {
         Err(Stop::NeedsExecutor)
@@ -242,6 +252,15 @@ fn with_user_check<'a, 'o>(permissions: &'o Permissions, ops: &'a [Op<'o>]) -> C
     [&[user_is_unchanged], ops].concat().into()
 }
 
+/// How far a command has come that goes through all keys in several entries.
+#[derive(Clone, Debug)]
+pub(crate) struct StepPosition {
+    pub(crate) database: u8,
+    /// The last name that is done, and the last that is to be done.
+    pub(crate) after: Box<[u8]>,
+    pub(crate) last: Box<[u8]>,
+}
+
 /// A transaction of one client.
 pub(crate) struct Txn<'t> {
     pub(super) view: &'t mut dyn KeyspaceView,
@@ -266,6 +285,8 @@ pub(crate) struct Txn<'t> {
     /// Whether the command only runs to see if it would write. Its first change then ends it with
     /// [`Stop::NeedsExecutor`].
     pub(crate) is_probe: bool,
+    /// Whether the entry must record a reply of any size, because a proxy has no other way to get a lost one.
+    pub(crate) is_proxied: bool,
     /// Whether the command's lookups count as hits and misses.
     pub(super) counts_lookups: bool,
 }
@@ -289,6 +310,7 @@ impl<'t> Txn<'t> {
             session: None,
             database: 0,
             is_probe: false,
+            is_proxied: false,
             counts_lookups: false,
         }
     }
@@ -696,6 +718,13 @@ impl<'t> Txn<'t> {
         self.view.count_after(&self.stored_key(prefix)?, &self.stored_key(after)?)
     }
 
+    /// Returns the greatest stored name, which is empty if there is none. Like [`Txn::count_after`], it is not validated.
+    pub(crate) fn last_name(&self) -> Result<Box<[u8]>, Stop> {
+        self.require(Need::ReadAll(&[]))?;
+        let prefix = self.stored_key(&[])?;
+        Ok(self.view.last_key(&prefix)?.map_or_else(Box::default, |key| key[prefix.len()..].into()))
+    }
+
     /// Makes a MULTI or a script depend on what it is about to list. Of the system's keys it lists only receipts, in a
     /// flush, and a new receipt also changes a list of the flushed database.
     fn note_listing(&mut self, stored_prefix: &[u8]) -> Result<(), Stop> {
@@ -735,7 +764,21 @@ impl<'t> Txn<'t> {
 
     /// Has the command run again after its changes have taken effect. Only the reply of the last run is sent.
     pub(crate) fn run_again(&mut self) -> Result<(), Stop> {
-        self.view.run_again()
+        self.view.run_again(None)
+    }
+
+    /// Like [`Txn::run_again`]. Once this run has taken effect, the next finds `position` in [`Txn::step_position`].
+    pub(crate) fn run_again_from(&mut self, position: StepPosition) -> Result<(), Stop> {
+        self.view.run_again(Some(position))
+    }
+
+    pub(crate) fn step_position(&self) -> Option<&StepPosition> {
+        self.view.step_position()
+    }
+
+    /// See [`KeyspaceView::begin_optional_write`].
+    pub(crate) fn begin_optional_write(&mut self) -> bool {
+        self.view.begin_optional_write()
     }
 
     /// Returns the store itself, if the client has the permission `need`. Only for commands with the flag `DIRECT`.

@@ -108,7 +108,7 @@ fn a_flush_of_several_entries_spares_the_writes_that_follow_it_in_a_pipeline() {
     let server = server();
     let mut client = server.connect();
     for flush in ["FLUSHDB", "FLUSHALL"] {
-        // Only one such key fits into an entry of the flush.
+        // At this feature level, only one such key fits into an entry of the flush.
         for letter in ["k", "l", "m"] {
             assert_eq!(client.redis(&format!("SET {} v", letter.repeat(10_000))), r"+OK\r\n");
         }

@@ -20,6 +20,7 @@
 //! | `stored_scripts` | SCRIPT LOAD across leader changes and restarts, and for users who only read |
 //! | `functions` | libraries and users; libraries in exports and backups |
 //! | `listings` | scripts and transactions that list keys, under steady writes |
+//! | `flushes`, `refusals` | a flush beside writers; pipelines on a full node |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
 //! | `notifications` | keyspace notifications: classes, databases, permissions, leader changes |
 //! | `tools` | the counters of INFO |
@@ -54,6 +55,7 @@ mod databases;
 mod eviction;
 mod expiry;
 mod field_ttls;
+mod flushes;
 mod forwarding;
 mod functions;
 mod handshakes;
