@@ -34,6 +34,8 @@ pub(crate) struct Transport {
     pub(crate) caller: Arc<Caller>,
     /// Set if the connection is a proxy's attachment.
     pub(crate) framing: OnceLock<Arc<Framing>>,
+    /// Whether the connection is a proxy's status link.
+    pub(crate) is_status_link: AtomicBool,
     /// `None` if the client is active, or has been idle only briefly.
     pub(crate) idle_since: Mutex<Option<Instant>>,
     metrics: Arc<Metrics>,
@@ -49,6 +51,7 @@ impl Transport {
             socket,
             tls: OnceLock::new(),
             framing: OnceLock::new(),
+            is_status_link: AtomicBool::new(false),
             idle_since: Mutex::new(None),
             caller,
             metrics,

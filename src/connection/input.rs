@@ -59,7 +59,7 @@ impl ReceiveBuffer {
         &self.transport.socket
     }
 
-    pub(crate) fn transport(&self) -> &Transport {
+    pub(crate) fn transport(&self) -> &Arc<Transport> {
         &self.transport
     }
 

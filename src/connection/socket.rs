@@ -117,6 +117,12 @@ impl ClientSocket {
         self.stream.set_read_timeout(timeout)
     }
 
+    /// Has the connection fail once sent bytes have had no acknowledgement for so long.
+    pub(crate) fn set_acknowledgement_timeout(&self, timeout: Option<Duration>) {
+        // Ignore errors: some sandboxes lack this option.
+        let _ = SockRef::from(&self.stream).set_tcp_user_timeout(timeout);
+    }
+
     /// Sends once without blocking, and returns how many bytes were accepted.
     pub(crate) fn send(&self, bytes: &[u8]) -> rustix::io::Result<usize> {
         loop {

@@ -1,7 +1,8 @@
 //! Admission of connections: starts a thread for each new client, evicting an idle client if necessary.
 //!
 //! A blocked client, or one with an etcd watch, is not idle. Sentinel's clients go first, as do those that have not
-//! logged in within a second. Eight connections are reserved for this machine, so that an operator can always connect.
+//! logged in within a second. The status link of a proxy has no login, but stays if its address has users.
+//! Eight connections are reserved for this machine, so that an operator can always connect.
 //! Above three quarters of the limit, only a member's address gets more than half of all connections.
 
 use crate::connection::client::Host;
@@ -21,8 +22,10 @@ use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crate::service::replies::flusher::BlockedClient;
 use crossbeam_channel::Sender;
 use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// How long a new client waits for the slot of an evicted one. Eviction normally takes far less.
@@ -122,10 +125,11 @@ impl Port {
         let open = self.connections.all();
         // The full sockets of paused subscribers could keep out, for ever, the workers that would free memory.
         let pause = |open: &Arc<Connection>| if lacks_memory { idle_subscriber(open, limits.idle_time) } else { None };
+        let kept = kept_status_links(&open);
         let taken = |open: &Arc<Connection>| OccupiedSlot {
             number: open.replies.id(),
             address: open.socket().address(),
-            idle: pause(open).or_else(|| open.idle(limits.idle_time)),
+            idle: pause(open).or_else(|| open.idle(limits.idle_time)).filter(|_| !kept.contains(&open.replies.id())),
         };
         match rules.decide(address, &open.iter().map(taken).collect::<Vec<_>>()) {
             SlotDecision::Admit => true,
@@ -147,6 +151,23 @@ impl Port {
             }
         }
     }
+}
+
+/// Returns the ids of the status links that are not evicted: for each address, at most as many as it has logged-in
+/// connections. So strangers cannot keep users out with them.
+fn kept_status_links(open: &[Arc<Connection>]) -> BTreeSet<u64> {
+    let mut users: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    for connection in open.iter().filter(|connection| !connection.transport.caller.is_unauthenticated()) {
+        *users.entry(connection.socket().address()).or_default() += 1;
+    }
+    let mut kept = BTreeSet::new();
+    for link in open.iter().filter(|connection| connection.transport.is_status_link.load(Relaxed)) {
+        if let Some(left @ 1..) = users.get_mut(&link.socket().address()) {
+            *left -= 1;
+            kept.insert(link.replies.id());
+        }
+    }
+    kept
 }
 
 /// Returns for how long a paused subscriber counts as idle. A client that also pops items is evicted last.

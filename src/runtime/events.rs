@@ -92,6 +92,7 @@ const ADDED: &[(&str, &str)] = &[
     ("proxy_closed", "a proxy has closed a connection of its application"),
     ("proxy_endpoint", "a proxy cannot use one of its endpoints"),
     ("proxy_route", "a proxy has found or lost the leader"),
+    ("proxy_unreachable", "a proxy cannot connect to the leader or to another member"),
     ("read_leases", "read leases were turned on or off"),
     ("redelivered", "popped items were pushed back, because their replies may have been lost"),
     ("redelivery_dropped", "a popped item was not pushed back, because its list has expired or has another type"),

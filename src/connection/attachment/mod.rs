@@ -47,6 +47,9 @@ use std::time::{Duration, Instant};
 
 /// How often blocked clients and subscribers get a checkpoint, so that the next leader has little of the log to read.
 pub(crate) const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// Both ends give a link up when the other has acknowledged nothing for so long. That precedes the libraries' usual
+/// timeout of 5 s.
+pub(crate) const DEAD_LINK_TIMEOUT: Duration = Duration::from_secs(3);
 const DELIVERY_POLL: Duration = Duration::from_micros(200);
 
 /// Why an attachment ends.

@@ -1,7 +1,7 @@
 //! The health checks and metrics of a proxy.
 
 use super::shared::Proxy;
-use super::view::{ClusterView, Target};
+use super::view::Target;
 use crate::admin::http::HttpResponse;
 use crate::admin::prometheus::{CONTENT_TYPE, MetricsText};
 use crate::runtime::metrics::MetricValue;
@@ -10,8 +10,10 @@ use std::sync::atomic::Ordering::SeqCst;
 pub(super) fn respond(proxy: &Proxy, path: &str) -> HttpResponse {
     match path {
         "/livez" => HttpResponse::text("200 OK", "ok"),
-        "/readyz" if proxy.look(ClusterView::has_target) => HttpResponse::text("200 OK", "ok"),
-        "/readyz" => HttpResponse::text("503 Service Unavailable", "no leader is reachable"),
+        "/readyz" => match proxy.problem() {
+            None => HttpResponse::text("200 OK", "ok"),
+            Some(problem) => HttpResponse::text("503 Service Unavailable", problem),
+        },
         "/metrics" => HttpResponse::page(CONTENT_TYPE, metrics(proxy)),
         _ => HttpResponse::text("404 Not Found", "a proxy serves /livez, /readyz and /metrics"),
     }
@@ -19,10 +21,14 @@ pub(super) fn respond(proxy: &Proxy, path: &str) -> HttpResponse {
 
 fn metrics(proxy: &Proxy) -> String {
     let mut text = MetricsText::default();
-    let target = proxy.route().target;
-    let is_plain = matches!(target, Target::Plain(_));
-    let has_leader = is_plain || matches!(target, Target::Leader(_));
-    text.gauge("proxy_has_leader", "Whether a leader is reachable.", has_leader.into());
+    let is_plain = matches!(proxy.route().target, Target::Plain(_));
+    text.gauge("proxy_has_leader", "Whether a leader is reachable.", proxy.problem().is_none().into());
+    let linked = proxy.reach.linked_members.lock().clone();
+    let unreachable = proxy.look(|view| view.members.keys().filter(|member| !linked.contains(member)).count());
+    text.gauge("proxy_unreachable_members", "Members to which the proxy has no link.", unreachable as f64);
+    let failed = proxy.reach.failed_endpoints.lock().clone();
+    let working = proxy.settings.endpoints.iter().filter(|endpoint| !failed.contains(*endpoint)).count();
+    text.gauge("proxy_reachable_endpoints", "Addresses in --endpoints that lead to the cluster.", working as f64);
     text.gauge("proxy_relays_plainly", "Whether the cluster is too old to resume connections.", is_plain.into());
     text.gauge("proxy_connections", "Open connections of applications.", proxy.connections.count() as f64);
     let relayed = proxy.connections.all().iter().filter(|application| application.is_relayed.load(SeqCst)).count();

@@ -3,9 +3,10 @@
 use super::link::{Backoff, Link, poll_entry, receive_into, sleep};
 use super::resumable::{Close, Resumable};
 use super::shared::{Application, Proxy};
-use super::view::{NodeAddress, Progress, Route, SILENCE_MAX, Target};
+use super::view::{Drain, NodeAddress, Progress, Route, SILENCE_MAX, Target};
 use crate::connection::attachment::frames::{HEADER_BYTES, PAYLOAD_BYTES_MAX, read_frame};
-use crate::net::sockets::{NonBlocking, WithDeadline};
+use crate::net::sockets::{NonBlocking, WithDeadline, describe};
+use crate::protocols::resp::NO_SLOT;
 use crate::runtime::bell::BellListener;
 use std::convert::Infallible;
 use std::io::{self, ErrorKind, Write};
@@ -22,6 +23,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a resumption waits for the input that the application's socket still holds.
 const SEEK_TIME: Duration = Duration::from_millis(50);
 
+const FULL_LEADER: &str = "the leader has no free connection; raise its --max-connections, or use smaller pools";
+const OTHER_LOG: &str = "the cluster has been restored or replaced while the connection was blocked";
+
 pub(super) fn serve(proxy: &Proxy, application: &Application) {
     let mut bell = BellListener::default();
     bell.listen(&proxy.bell);
@@ -32,10 +36,11 @@ pub(super) fn serve(proxy: &Proxy, application: &Application) {
         state: Resumable::new(rand::random()),
         route,
         progress,
+        next_progress: None,
         is_gone: false,
         bell,
         link: None,
-        has_attached: false,
+        last_leader: None,
         backoff: Backoff::default(),
         dial_at: Instant::now(),
         answer_timeout: ANSWER_TIMEOUT,
@@ -58,11 +63,14 @@ struct ProxiedConnection<'a> {
     state: Resumable,
     route: Route,
     progress: Arc<Progress>,
+    /// Replaces `progress` after an outage, once a leader has shown that it has the connection's log.
+    next_progress: Option<Arc<Progress>>,
     /// Whether the application has closed both sides. Its input still runs, and its replies are dropped.
     is_gone: bool,
     bell: BellListener,
     link: Option<Link>,
-    has_attached: bool,
+    /// The cluster and the term of the last attachment.
+    last_leader: Option<(u128, u64)>,
     backoff: Backoff,
     dial_at: Instant,
     answer_timeout: Duration,
@@ -78,11 +86,14 @@ impl ProxiedConnection<'_> {
         loop {
             self.follow_route()?;
             match &self.route.target {
-                Target::Outage => return Err(Close::NoLeader),
-                Target::Plain(_) if self.has_attached => return Err(Close::OldCluster),
+                Target::Outage if !self.state.outlasts_outage() => return Err(Close::NoLeader),
+                Target::Plain(_) if self.last_leader.is_some() => return Err(Close::OldCluster),
                 Target::Plain(address) => return self.relay(&address.clone()),
                 Target::Unknown if self.link.is_none() => self.state.note_lost_leader(),
-                Target::Leader(_) | Target::Unknown => {}
+                Target::Leader(_) | Target::Unknown | Target::Outage => {}
+            }
+            if self.route.drain != Drain::Off {
+                self.drain()?;
             }
             if self.state.must_seek_hang_up() {
                 self.seek_hang_up()?;
@@ -130,16 +141,31 @@ impl ProxiedConnection<'_> {
         Ok(())
     }
 
+    fn drain(&mut self) -> Result<(), Close> {
+        if self.state.takes_input() {
+            self.receive_input()?;
+        }
+        match &mut self.link {
+            Some(link) => self.state.drain(self.route.drain, link.unsent.tail()),
+            None => self.state.drain(self.route.drain, &mut Vec::new()),
+        }
+    }
+
     fn follow_route(&mut self) -> Result<(), Close> {
         if !self.bell.has_rung() {
             return Ok(());
         }
         self.bell.listen(&self.proxy.bell);
-        let before = std::mem::replace(&mut self.route, self.proxy.route());
-        if self.route.outages != before.outages {
-            return Err(Close::NoLeader);
+        let (route, progress) = self.proxy.look(|view| (view.route.clone(), Arc::clone(&view.progress)));
+        let before = std::mem::replace(&mut self.route, route);
+        let had_outage = self.route.outages != before.outages;
+        if had_outage {
+            if !self.state.outlasts_outage() {
+                return Err(Close::NoLeader);
+            }
+            self.next_progress = Some(progress);
         }
-        if self.route.term != before.term && self.link.is_some() {
+        if (had_outage || self.route.term != before.term) && self.link.is_some() {
             self.state.note_lost_leader();
             self.detach()?;
         }
@@ -153,6 +179,9 @@ impl ProxiedConnection<'_> {
         self.was_paused |= self.state.is_paused();
         if self.state.needs_attachment() && !self.state.is_attached() {
             let deadline = *self.waiting_since.get_or_insert_with(Instant::now) + self.proxy.settings.patience;
+            if self.state.outlasts_outage() {
+                return Ok(None);
+            }
             let close = if self.route.target == Target::Unknown { Close::NoLeader } else { Close::NoResumption };
             return if Instant::now() < deadline { Ok(Some(deadline)) } else { Err(close) };
         }
@@ -172,24 +201,44 @@ impl ProxiedConnection<'_> {
     }
 
     fn attach(&mut self, address: &NodeAddress, deadline: Option<Instant>) -> Result<(), Close> {
+        let cluster = self.route.cluster.expect("a leader has named its cluster");
+        if self.last_leader.is_some_and(|(known, term)| known != cluster || term > self.route.term) {
+            return Err(Close::Leader(OTHER_LOG.to_owned()));
+        }
         let is_wanted = || !self.bell.has_rung() && deadline.is_none_or(|deadline| Instant::now() < deadline);
         let began = Instant::now();
-        let Ok(mut link) = self.proxy.dial(address, self.answer_timeout, &is_wanted) else {
-            return self.give_up(began);
+        let mut link = match self.proxy.dial(address, self.answer_timeout, &is_wanted) {
+            Ok(link) => link,
+            Err(error) => {
+                if is_wanted() {
+                    log::debug!("cannot reach the leader at {}: {}", address.name, describe(&error));
+                    self.proxy.reach.doubt_leader();
+                    self.refuse_if_rejected()?;
+                }
+                return self.give_up(began);
+            }
         };
         self.dialed_at = Instant::now();
-        let cluster = self.route.cluster.expect("a leader has named its cluster");
         self.proxy.look(|view| self.state.forget_surviving_leaders(view));
         self.state.attach(cluster, self.route.term, &self.proxy.settings.name, link.unsent.tail())?;
-        self.has_attached = true;
+        self.last_leader = Some((cluster, self.route.term));
         self.link = Some(link);
         Ok(())
+    }
+
+    /// Gives a new connection the reason why the leader rejects it. Others have state, and go on waiting.
+    fn refuse_if_rejected(&self) -> Result<(), Close> {
+        let failure = self.proxy.reach.failure_of(&self.route).filter(|failure| failure.is_lasting);
+        let Some(failure) = failure.filter(|_| self.state.is_new()) else { return Ok(()) };
+        // Ignore errors: the application may have disconnected.
+        let _ = self.deliver(format!("-ERR {}\r\n", failure.problem.replace(['\r', '\n'], " ")).as_bytes());
+        Err(Close::Leader(failure.problem))
     }
 
     /// Ends an attempt to attach that has had no answer `since` then.
     fn give_up(&mut self, since: Instant) -> Result<(), Close> {
         if since.elapsed() >= self.answer_timeout {
-            self.answer_timeout *= 2;
+            self.answer_timeout = self.proxy.settings.patience.min(2 * self.answer_timeout);
         }
         self.detach()
     }
@@ -204,6 +253,9 @@ impl ProxiedConnection<'_> {
     }
 
     fn send(&mut self) -> Result<(), Close> {
+        if let Some(progress) = self.next_progress.take_if(|_| self.state.is_attached()) {
+            self.progress = progress;
+        }
         // A recent floor keeps the search of the next leader short.
         let committed = self.progress.committed.fetch_max(self.state.floor(), SeqCst);
         let delivered = self.deliver(self.state.released()).unwrap_or(self.state.released().len());
@@ -236,6 +288,12 @@ impl ProxiedConnection<'_> {
         }
         let Some(link) = self.link.as_mut().filter(|_| has_frames) else { return Ok(()) };
         let received = link.receive();
+        if self.state.is_new() && link.received.bytes().starts_with(NO_SLOT) {
+            // Ignore errors: the application may have disconnected.
+            let _ = self.deliver(NO_SLOT);
+            return Err(Close::Leader(FULL_LEADER.to_owned()));
+        }
+        self.state.may_hold_output = self.proxy.has_memory_for_output();
         loop {
             match read_frame(link.received.bytes()) {
                 Ok(Some((kind, payload))) => {

@@ -2,6 +2,7 @@
 
 use super::byte_queue::ByteQueue;
 use super::view::NodeAddress;
+use crate::connection::attachment::DEAD_LINK_TIMEOUT;
 use crate::net::sockets::NonBlocking;
 use crate::service::replies::flusher::timespec;
 use apexkv_client::tls::session::{RECORD_BYTES, TlsSession, invalid};
@@ -19,8 +20,6 @@ use std::time::{Duration, Instant};
 
 /// How often a dial looks whether it is still wanted.
 const CANCEL_POLL: Duration = Duration::from_millis(10);
-/// A link that alone is dead must end before the libraries' usual timeout of 5 s.
-const DEAD_LINK_TIMEOUT: Duration = Duration::from_secs(3);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Link {

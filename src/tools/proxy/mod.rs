@@ -5,15 +5,9 @@
 //! |---|---|
 //! | `resumable`, `connection` | the state of one connection; its thread |
 //! | `view`, `status_links` | who leads; the threads that find out |
+//! | `reach` | whether new connections reach the nodes |
 //! | `link`, `byte_queue` | sockets to nodes; buffers |
 //! | `shared`, `admin` | the state of the process; health checks and metrics |
-//!
-//! `docs/proxy.md` lists the main limits. A failover also shows in these ways:
-//!
-//! * A function that changes only its library's local variables may run again.
-//! * `PUBLISH` does not count a subscriber that has yet to resume, although that subscriber gets the message. With
-//!   `pubsub-replication no`, it may get `UNKNOWN`.
-//! * An idle connection appears in the leader's `CLIENT LIST` only with its next command.
 
 mod admin;
 mod byte_queue;
@@ -21,15 +15,18 @@ mod connection;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod link;
+mod reach;
 pub(crate) mod resumable;
 mod shared;
 mod status_links;
 pub(crate) mod view;
 
 use self::shared::{Application, Proxy, Settings};
+use self::view::Drain;
 use crate::admin::http;
 use crate::error::{Error, Result};
 use crate::net::accept::{self, Acceptor};
+use crate::protocols::resp::NO_SLOT;
 use crate::raft::NodeId;
 use crate::runtime::notices::Notices;
 use crate::runtime::threads::{CONNECTION_STACK, spawn, spawn_with_stack};
@@ -42,7 +39,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -50,8 +47,8 @@ use std::time::{Duration, Instant};
 
 /// How long connections wait for a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long connections are served after SIGTERM. Kubernetes kills a pod after 30 s.
-const STOP_TIME: Duration = Duration::from_secs(25);
+/// The longest time of each step of a drain. With the default `--stop-time`, both fit the 30 s of Kubernetes.
+const DRAIN_STEP: Duration = Duration::from_secs(2);
 const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(50);
 /// The descriptors that connections leave for status links and the admin port.
@@ -65,8 +62,8 @@ pub(super) struct ProxyArguments {
     /// Directory with ca.pem; turns on TLS to the nodes. No other file is read
     #[arg(long, value_name = "DIR", env = "APEXKV_TLS_DIR")]
     tls_dir: Option<PathBuf>,
-    /// Address for applications, without TLS
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
+    /// Address for applications, without TLS. `localhost` is 127.0.0.1, and also ::1 if that is free
+    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:6379")]
     listen: String,
     /// Address for /livez, /readyz and /metrics, without TLS or a login [default: none]
     #[arg(long, value_name = "HOST:PORT")]
@@ -77,6 +74,9 @@ pub(super) struct ProxyArguments {
     /// Limit on the buffers of all connections. Above it, the largest connection is closed
     #[arg(long, value_name = "SIZE", value_parser = input::binary_size, default_value = "256MiB")]
     memory: u64,
+    /// How long to serve after SIGTERM, so that applications can stop first. Closing the rest takes up to 4s more
+    #[arg(long, value_name = "DURATION", value_parser = input::duration, default_value = "25s", env = "APEXKV_STOP_TIME")]
+    stop_time: Duration,
     /// Format of log messages
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", env = "APEXKV_LOG_FORMAT")]
     log_format: log_output::Format,
@@ -94,12 +94,12 @@ pub(super) fn run(arguments: &ProxyArguments) -> Result<()> {
     log_output::install_panic_hook();
     system::raise_open_files();
     let signals = Signals::new([SIGHUP, SIGINT, SIGTERM]).map_err(Error::io("handle signals"))?;
-    let served = start(arguments).map(|proxy| supervise(&proxy, arguments.tls_dir.as_deref(), signals));
+    let served = start(arguments).map(|(proxy, acceptor)| supervise(&proxy, acceptor, arguments, signals));
     log_output::drain();
     served
 }
 
-fn start(arguments: &ProxyArguments) -> Result<Arc<Proxy>> {
+fn start(arguments: &ProxyArguments) -> Result<(Arc<Proxy>, Acceptor)> {
     let listeners = listen("--listen", &arguments.listen, arguments.insecure)?;
     let address = listeners[0].local_addr().map_err(Error::io("read the listening address"))?;
     let proxy = Arc::new(Proxy::new(Settings {
@@ -121,16 +121,21 @@ fn start(arguments: &ProxyArguments) -> Result<Arc<Proxy>> {
         let proxy = Arc::clone(&proxy);
         spawn("endpoint", move || status_links::follow_endpoint(&proxy, &endpoint))?;
     }
+    let checking = Arc::clone(&proxy);
+    spawn("leader-check", move || reach::check_leader(&checking))?;
     let accepting = Arc::clone(&proxy);
-    Acceptor::start("proxy", &listeners, move |socket| admit(&accepting, socket))?;
+    let acceptor = Acceptor::start("proxy", &listeners, move |socket| admit(&accepting, socket))?;
     log_output::say("ready", &format!("the proxy listens on redis://{address}"));
     notify::ready();
-    Ok(proxy)
+    Ok((proxy, acceptor))
 }
 
 /// Returns at least one listener.
 fn listen(flag: &str, name: &str, may_be_public: bool) -> Result<Vec<TcpListener>> {
     let refusal = |problem: &str| Error::Config(format!("{flag} {name}: {problem}"));
+    if let Some(port) = name.strip_prefix("localhost:").and_then(|port| port.parse().ok()) {
+        return listen_on_loopback(port).map_err(|error| refusal(&format!("{error}; choose another port")));
+    }
     let resolved = name.to_socket_addrs().map_err(|error| refusal(&format!("{error}; write HOST:PORT")))?;
     let mut listeners = Vec::new();
     for address in accept::all_families(resolved.collect::<BTreeSet<SocketAddr>>()) {
@@ -146,6 +151,18 @@ fn listen(flag: &str, name: &str, may_be_public: bool) -> Result<Vec<TcpListener
         }
     }
     if listeners.is_empty() { Err(refusal("this machine does not have that address")) } else { Ok(listeners) }
+}
+
+/// Some libraries try only the first address of `localhost`, which may be either, whatever this process resolves.
+fn listen_on_loopback(port: u16) -> Result<Vec<TcpListener>> {
+    let first = accept::listen((Ipv4Addr::LOCALHOST, port).into())?;
+    let port = first.local_addr().map_err(Error::io("read the listening address"))?.port();
+    match accept::listen((Ipv6Addr::LOCALHOST, port).into()) {
+        Ok(second) => return Ok(vec![first, second]),
+        Err(Error::Io { source, .. }) if accept::is_foreign(&source) => {}
+        Err(error) => log::warn!(target: "settings", "{error}; applications must connect to 127.0.0.1"),
+    }
+    Ok(vec![first])
 }
 
 fn host_name() -> String {
@@ -173,7 +190,7 @@ fn admit(proxy: &Arc<Proxy>, mut socket: TcpStream) -> Result<()> {
     let connections_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).saturating_sub(SPARE_FILES) / 2;
     if proxy.connections.count() as u64 >= connections_max {
         // Ignore errors: the application may have disconnected.
-        let _ = socket.write_all(b"-ERR max number of clients reached\r\n");
+        let _ = socket.write_all(NO_SLOT);
         proxy.note_close(&resumable::Close::OpenFiles);
         return Ok(());
     }
@@ -186,35 +203,65 @@ fn admit(proxy: &Arc<Proxy>, mut socket: TcpStream) -> Result<()> {
 }
 
 /// The main thread's loop. After a signal, it returns once no connection is left; after a second signal, at once.
-fn supervise(proxy: &Arc<Proxy>, tls_dir: Option<&Path>, mut signals: Signals) {
+fn supervise(proxy: &Arc<Proxy>, acceptor: Acceptor, arguments: &ProxyArguments, mut signals: Signals) {
+    let mut acceptor = Some(acceptor);
     let mut followers = BTreeMap::new();
     let notices = Notices::default();
     let mut reload_at = Instant::now() + RELOAD_INTERVAL;
-    let mut stop_at = None;
-    while stop_at.is_none_or(|time| Instant::now() < time && proxy.connections.count() > 0) {
+    let mut signalled_at: Option<Instant> = None;
+    let mut drains_since = None;
+    loop {
         std::thread::sleep(TICK);
         let now = Instant::now();
         for signal in signals.pending() {
             if signal == SIGHUP {
                 reload_at = now;
-            } else if stop_at.is_some() {
+            } else if signalled_at.is_some() {
                 return;
             } else {
                 log_output::say("stopping", "stopping once no connection is left; a second signal stops at once");
-                stop_at = Some(now + STOP_TIME);
+                signalled_at = Some(now);
+            }
+        }
+        if let Some(time) = signalled_at
+            && drains_since.is_none()
+            && (now - time >= arguments.stop_time || proxy.connections.count() == 0)
+        {
+            drains_since = Some(now);
+        }
+        if let Some(since) = drains_since {
+            if let Some(acceptor) = acceptor.take() {
+                acceptor.stop();
+            }
+            let has_ended = advance_drain(proxy, now - since);
+            if has_ended {
+                return;
             }
         }
         if now >= reload_at {
             reload_at = now + RELOAD_INTERVAL;
-            if let Err(problem) = load_cas(proxy, tls_dir)
+            if let Err(problem) = load_cas(proxy, arguments.tls_dir.as_deref())
                 && notices.changed("ca", &problem)
             {
                 log::warn!(target: "settings", "{problem}; the proxy keeps its CA");
             }
+            proxy.reach.doubt_leader();
         }
         proxy.update(|view| view.tick(now, proxy.settings.patience));
         follow_new_members(proxy, &mut followers);
     }
+}
+
+/// Returns whether the drain has ended.
+fn advance_drain(proxy: &Proxy, elapsed: Duration) -> bool {
+    let drain = if elapsed < DRAIN_STEP { Drain::BetweenRequests } else { Drain::WithoutInput };
+    proxy.update(|view| view.route.drain = drain);
+    let left = proxy.connections.count();
+    let is_late = elapsed >= 2 * DRAIN_STEP;
+    if is_late && left > 0 {
+        log::warn!(target: "proxy_closed", "cut {left} connections, because their replies did not arrive in time");
+    }
+    is_late || left == 0
 }
 
 fn follow_new_members(proxy: &Arc<Proxy>, followers: &mut BTreeMap<NodeId, JoinHandle<()>>) {

@@ -2,14 +2,15 @@
 //! neither requests nor replies.
 
 use super::byte_queue::ByteQueue;
-use super::view::ClusterView;
+use super::view::{ClusterView, Drain};
 use crate::connection::attachment::frames::{
     Checkpoint, Demand, FrameKind, Greeting, OPENING, PAYLOAD_BYTES_MAX, SMALL_PAYLOAD_BYTES, TEXT_BYTES_MAX,
 };
 use crate::storage::files::fields::Malformed;
 use crate::storage::files::origin::ATTACHMENTS_MAX;
 
-/// More output than this streams through without a checkpoint. So much may also wait for the application.
+/// While memory is short, more output than this streams through without a checkpoint. So much may also wait for the
+/// application.
 pub(crate) const HELD_BYTES_MAX: usize = 4 << 20;
 /// So much input is read ahead while the application reads its replies.
 const READ_AHEAD_BYTES: usize = 2 * PAYLOAD_BYTES_MAX;
@@ -23,6 +24,8 @@ const LEADERS_MAX: usize = 3;
 pub(crate) enum Close {
     /// The application has hung up, or has sent QUIT.
     Application,
+    /// The proxy stops, and no request of the connection is in doubt.
+    Drain,
     /// The leader gives this reason.
     Leader(String),
     NoLeader,
@@ -37,8 +40,9 @@ pub(crate) enum Close {
 
 impl Close {
     /// All reasons in the metrics.
-    pub(crate) const LABELS: [&str; 10] = [
+    pub(crate) const LABELS: [&str; 11] = [
         "application",
+        "drain",
         "leader",
         "no_leader",
         "no_resumption",
@@ -54,15 +58,17 @@ impl Close {
     pub(crate) fn label_and_text(&self) -> (&'static str, &str) {
         match self {
             Close::Application => ("application", "the application has ended it"),
+            Close::Drain => ("drain", "the proxy stops"),
             Close::Leader(reason) => ("leader", reason),
             Close::NoLeader => ("no_leader", "no leader is reachable; check the nodes with `apexkv-client status`"),
             Close::NoResumption => (
                 "no_resumption",
                 "no leader has resumed it in time; check the network, and the leader's --max-connections",
             ),
-            Close::BrokenReply => {
-                ("broken_reply", "the leader has failed within over 4 MiB of replies; ask for less at a time")
-            }
+            Close::BrokenReply => (
+                "broken_reply",
+                "the leader has failed during replies that were too large to hold back; raise --memory",
+            ),
             Close::Crashes => {
                 ("crashes", "three leaders in a row have died or become unreachable during one request; see their logs")
             }
@@ -112,6 +118,12 @@ pub(crate) struct Resumable {
     output: ByteQueue,
     released: usize,
     is_streaming: bool,
+    /// Whether the proxy has the memory to hold any amount of output until its checkpoint.
+    pub(crate) may_hold_output: bool,
+    /// Whether the first request without a reply is a command that blocks.
+    is_blocked: bool,
+    /// Whether a drain has asked a leader to give up the blocked command.
+    has_cancelled: bool,
     cursor: Vec<u8>,
     preamble: Vec<u8>,
     awaits_pushes: bool,
@@ -143,6 +155,17 @@ impl Resumable {
 
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused
+    }
+
+    /// A blocked pop may have taken a job just after the network failed, and only the log has that job. A connection
+    /// that awaits pushes may have a cache, which must not stay stale.
+    pub(crate) fn outlasts_outage(&self) -> bool {
+        self.is_blocked && !self.awaits_pushes
+    }
+
+    /// Whether no leader has ever taken the connection on.
+    pub(crate) fn is_new(&self) -> bool {
+        self.cursor.is_empty()
     }
 
     pub(crate) fn is_welcome(&self) -> bool {
@@ -230,6 +253,30 @@ impl Resumable {
         if self.is_streaming { Err(Close::BrokenReply) } else { Ok(()) }
     }
 
+    /// Fails once the connection can end without leaving a request in doubt. The caller must just have read the
+    /// application's socket: libraries resend a whole pipeline, so its rest must not be waiting there.
+    pub(crate) fn drain(&mut self, drain: Drain, out: &mut Vec<u8>) -> Result<(), Close> {
+        if drain == Drain::WithoutInput {
+            self.input.truncate(self.sent_to_any);
+        }
+        let may_abandon_input = drain == Drain::WithoutInput || self.has_cancelled;
+        if self.input.is_empty() || (may_abandon_input && !self.may_have_run && self.is_paused) {
+            return Err(Close::Drain);
+        }
+        let awaits_input = self.attachment.batch_bytes > 0 && self.attachment.sent == self.input.len();
+        if drain == Drain::WithoutInput && awaits_input {
+            return Err(Close::Drain);
+        }
+        // The leader then ends the attachment. The next one shows whether the command has taken an item meanwhile.
+        let is_waiting = self.is_blocked && self.attachment.sent > 0;
+        if is_waiting && !self.attachment.knows_of_hang_up {
+            self.attachment.knows_of_hang_up = true;
+            self.has_cancelled = true;
+            FrameKind::HangUp.put(&[], out);
+        }
+        Ok(())
+    }
+
     /// Passes on what the application has done. `committed` is an index that a leader has reported.
     pub(crate) fn pass_input(&mut self, committed: u64, out: &mut Vec<u8>) -> Result<(), Close> {
         let AttachmentState { term, sent, batch_bytes, .. } = self.attachment;
@@ -272,7 +319,7 @@ impl Resumable {
         match kind {
             FrameKind::Output => {
                 self.output.tail().extend_from_slice(payload);
-                self.is_streaming |= self.output.len() - self.released > HELD_BYTES_MAX;
+                self.is_streaming |= self.output.len() - self.released > HELD_BYTES_MAX && !self.may_hold_output;
                 if self.is_streaming {
                     self.released = self.output.len();
                 }
@@ -328,6 +375,7 @@ impl Resumable {
         }
         let awaits_application = attachment.batch_bytes > 0 && attachment.sent == self.input.len();
         if checkpoint.has_advanced || awaits_application {
+            self.is_blocked = checkpoint.has_advanced && checkpoint.demand == Demand::Nothing;
             self.tried_terms.clear();
             self.is_paused = false;
             self.has_lost_leader = false;

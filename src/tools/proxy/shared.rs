@@ -1,6 +1,7 @@
 //! What the threads of a proxy share.
 
 use super::link::Link;
+use super::reach::Reach;
 use super::resumable::Close;
 use super::view::{ClusterView, NodeAddress, Route, Target};
 use crate::net::accept::Connections;
@@ -49,6 +50,7 @@ pub(super) struct Proxy {
     pub(super) settings: Settings,
     pub(super) tls: Mutex<Option<Arc<ClientConfig>>>,
     view: Mutex<ClusterView>,
+    pub(super) reach: Reach,
     /// Rings when the route changes.
     pub(super) bell: Bell,
     must_ring: AtomicBool,
@@ -67,6 +69,7 @@ impl Proxy {
             settings,
             tls: Mutex::default(),
             view: Mutex::new(ClusterView::new(Instant::now())),
+            reach: Reach::default(),
             bell: Bell::default(),
             must_ring: false.into(),
             handshakes: Mutex::default(),
@@ -151,11 +154,26 @@ impl Proxy {
         self.memory.load(SeqCst) < self.settings.memory_max / 4
     }
 
+    /// Whether replies of any size may wait for their checkpoints.
+    pub(super) fn has_memory_for_output(&self) -> bool {
+        self.memory.load(SeqCst) < self.settings.memory_max / 2
+    }
+
+    /// Returns why new connections reach no leader, if they do not.
+    pub(super) fn problem(&self) -> Option<String> {
+        let route = self.route();
+        match route.target {
+            Target::Leader(_) => self.reach.failure_of(&route).map(|failure| failure.problem),
+            Target::Plain(_) => None,
+            Target::Unknown | Target::Outage => Some("no leader is reachable".to_owned()),
+        }
+    }
+
     pub(super) fn note_close(&self, close: &Close) {
         let (label, text) = close.label_and_text();
         let (counter, throttle) = &self.closes[label];
         counter.increment();
-        if *close != Close::Application
+        if !matches!(close, Close::Application | Close::Drain)
             && let Some(left_out) = throttle.allow()
         {
             log::warn!(target: "proxy_closed", "closed a connection: {text}{left_out}");

@@ -17,20 +17,30 @@ use std::time::{Duration, Instant};
 
 /// How often an endpoint is asked while no leader is known.
 const ENDPOINT_INTERVAL: Duration = Duration::from_millis(250);
+/// How often it is asked otherwise. The next start of the proxy depends on the endpoints.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// A member is sought at the endpoints so many times, before its own address gets the next try.
 const ENDPOINT_DIALS: usize = 8;
 /// While the leader is known, that happens only this often. All proxies seek a dead member, at the others' expense.
 const SEEK_INTERVAL: Duration = Duration::from_secs(10);
+/// A member that restarts is back sooner.
+const WARNING_DELAY: Duration = Duration::from_secs(10);
 
 /// Asks an endpoint for the members whenever no leader is known. Never returns.
 pub(super) fn follow_endpoint(proxy: &Proxy, endpoint: &str) {
     let notices = Notices::default();
+    let mut check_at = Instant::now();
     loop {
-        if proxy.look(ClusterView::is_searching)
-            && let Err(error) = follow(proxy, endpoint, None)
-            && notices.changed(endpoint, &describe(&error))
-        {
-            log::warn!(target: "proxy_endpoint", "{endpoint}: {}", describe(&error));
+        if proxy.look(ClusterView::is_searching) || Instant::now() >= check_at {
+            check_at = Instant::now() + CHECK_INTERVAL;
+            if let Err(error) = follow(proxy, endpoint, None) {
+                proxy.reach.failed_endpoints.lock().insert(endpoint.to_owned());
+                if notices.changed(endpoint, &describe(&error)) {
+                    log::warn!(target: "proxy_endpoint", "{endpoint}: {}", describe(&error));
+                }
+            } else {
+                proxy.reach.failed_endpoints.lock().remove(endpoint);
+            }
         }
         std::thread::sleep(ENDPOINT_INTERVAL);
     }
@@ -41,10 +51,25 @@ pub(super) fn follow_member(proxy: &Proxy, member: NodeId) {
     let mut backoff = Backoff::default();
     let mut endpoints = proxy.settings.endpoints.iter().cycle();
     let mut seek_at = Instant::now();
+    let notices = Notices::default();
     while let Some(own_address) = proxy.look(|view| view.members.get(&member).cloned()) {
         let mut follow_at = |name: &str| {
             let began = Instant::now();
-            let has_answered = follow(proxy, name, Some(member)).unwrap_or(false);
+            let followed = follow(proxy, name, Some(member));
+            proxy.reach.linked_members.lock().remove(&member);
+            let has_answered = matches!(followed, Ok(true));
+            if has_answered {
+                notices.trust(&own_address);
+                notices.settled(&own_address);
+            } else if let Err(error) = followed
+                && name == own_address
+                && notices.doubt(name) >= WARNING_DELAY
+                && notices.changed(name, &describe(&error))
+            {
+                log::warn!(target: "proxy_unreachable",
+                    "the member at {name} is unreachable: {}; if it runs, check the network, because it may lead next",
+                    describe(&error));
+            }
             if has_answered && began.elapsed() > SILENCE_MAX {
                 backoff = Backoff::default();
             }
@@ -87,6 +112,7 @@ fn follow(proxy: &Proxy, name: &str, wanted: Option<NodeId>) -> io::Result<bool>
     if wanted != Some(first.node) {
         return Ok(false);
     }
+    proxy.reach.linked_members.lock().insert(first.node);
     while let Ok(Some(report)) = next_report(&mut link) {
         learn(&report);
         if !is_in_cluster() || !proxy.look(|view| view.members.contains_key(&first.node)) {

@@ -42,8 +42,20 @@ pub(crate) struct Route {
     pub(crate) cluster: Option<u128>,
     /// The latest term in which a leader has served.
     pub(crate) term: u64,
-    /// Counts the outages. No connection survives one, since the cluster may have been restored.
+    /// Counts the outages. The cluster may have been restored meanwhile, so only blocked connections survive one.
     pub(crate) outages: u64,
+    pub(crate) drain: Drain,
+}
+
+/// How far the proxy has come in closing its connections before it exits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Drain {
+    #[default]
+    Off,
+    /// A connection ends once all its input is answered.
+    BetweenRequests,
+    /// New input is discarded too.
+    WithoutInput,
 }
 
 /// What the connections learn from their checkpoints, and note without a lock.
@@ -51,7 +63,7 @@ pub(crate) struct Route {
 pub(crate) struct Progress {
     /// The highest index in a leader's report or checkpoint.
     pub(crate) committed: AtomicU64,
-    /// Whether an attachment has had a frame since the last tick. A full leader may evict the status link.
+    /// Whether an attachment has had a frame since the last tick. A full leader may refuse the status link.
     pub(crate) is_served: AtomicBool,
 }
 

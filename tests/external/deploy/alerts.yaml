@@ -377,6 +377,15 @@ tests:
       - *x_margin
       - { series: 'apexkv_proxy_has_leader{instance="good"}', values: 1x90 }
       - { series: 'apexkv_proxy_closes_total{instance="good",reason="application"}', values: 0+9x90 }
+      - { series: 'apexkv_proxy_closes_total{instance="good",reason="drain"}', values: 0+9x90 }
+      - { series: 'apexkv_proxy_unreachable_members{instance="good"}', values: 0x90 }
+      - { series: 'apexkv_proxy_reachable_endpoints{instance="good"}', values: 1x90 }
+      - { series: 'up{job="other",instance="no-proxy"}', values: 0x90 }
+      - { series: 'up{job="kv-proxy",instance="dead"}', values: 1x10 0x80 }
+      - { series: 'apexkv_proxy_has_leader{job="kv-proxy",instance="dead"}', values: 1x10 stale }
+      - { series: 'apexkv_proxy_has_leader{instance="p5"}', values: 1x90 }
+      - { series: 'apexkv_proxy_unreachable_members{instance="p5"}', values: 1x90 }
+      - { series: 'apexkv_proxy_reachable_endpoints{instance="p5"}', values: 0x90 }
       - { series: 'apexkv_proxy_has_leader{instance="p1"}', values: 0x90 }
       - { series: 'apexkv_proxy_closes_total{instance="p2",reason="memory"}', values: 0+1x90 }
       - { series: 'apexkv_proxy_relays_plainly{instance="p3"}', values: 1x90 }
@@ -385,6 +394,9 @@ tests:
       - expr: *firing
         eval_time: 70m
         exp_samples:
+          - { labels: '{alertname="ApexKVProxyDown",instance="dead"}', value: 1 }
+          - { labels: '{alertname="ApexKVProxyMissesMember",instance="p5"}', value: 1 }
+          - { labels: '{alertname="ApexKVProxyHasNoEndpoint",instance="p5"}', value: 1 }
           - { labels: '{alertname="ApexKVProxyHasNoLeader",instance="p1"}', value: 1 }
           - { labels: '{alertname="ApexKVProxyClosesConnections",instance="p2",reason="memory"}', value: 1 }
           - { labels: '{alertname="ApexKVProxyCannotResume",instance="p3"}', value: 1 }

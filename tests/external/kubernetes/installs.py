@@ -69,8 +69,9 @@ def check_monitor(release: Release) -> None:
     url = f"{scrape['scheme']}://{scrape['tlsConfig']['serverName']}:10001/metrics"
     metrics = release.sh(f"curl -fsS --cacert ca.pem --connect-to ::{address}: -u {login} -H 'Host: {address}' {url}")
     release.expect("the monitor can scrape", "apexkv_raft_has_leader 1" in metrics)
-    rules = release.get("prometheusrule apexkv")["spec"]["groups"][0]["rules"]
-    alerts = re.findall(r"- alert: (\w+)", (DEPLOY / "alerts.yaml").read_text())
+    rules = [rule for group in release.get("prometheusrule apexkv")["spec"]["groups"] for rule in group["rules"]]
+    shipped = (DEPLOY / "alerts.yaml").read_text() + (DEPLOY / "proxy-alerts.yaml").read_text()
+    alerts = re.findall(r"- alert: (\w+)", shipped)
     release.expect("all alerts are installed", [rule["alert"] for rule in rules if "alert" in rule], alerts)
 
 

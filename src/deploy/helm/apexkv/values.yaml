@@ -167,7 +167,7 @@ monitor:
   # Those that your Prometheus selects, such as {release: kube-prometheus-stack}.
   labels: {}
 
-# A PrometheusRule. It covers all clusters that a Prometheus scrapes. With the monitor, ApexKVNoTargets covers this release alone.
+# A PrometheusRule. It covers all clusters and proxies that a Prometheus scrapes. With the monitor, ApexKVNoTargets covers this release alone.
 alerts:
   enabled: false
   labels: {}

@@ -44,7 +44,7 @@ use crate::connection::protocol::Flow;
 use crate::forward::forwarder::Route;
 use crate::keyspace::command::Call;
 use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome};
-use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper};
+use crate::protocols::resp::blocking::sleep::{Blocked, LinkTimeout, NO_LINKS, Sleeper};
 use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
 use crate::service::cluster::drain::DrainPhase;
@@ -225,6 +225,7 @@ fn wait(
     let mut check_at = began + PROBE_INTERVAL;
     let mut claim_at = began;
     let mut last_search = Duration::ZERO;
+    let mut _link_timeout = None;
     let imposed_reply = loop {
         attempts.client.listen_to_bell();
         let latest_users = host.node.users.last_change();
@@ -241,6 +242,9 @@ fn wait(
         users = latest_users;
         if Instant::now() >= check_at {
             check_at = Instant::now() + PROBE_INTERVAL;
+            if attempts.client.attachment.is_some() {
+                _link_timeout.get_or_insert_with(|| LinkTimeout::start(Arc::clone(input.transport())));
+            }
             must_probe |= !attempts.confirm_nil();
             must_probe |= attempts.call.awaited.claims && Instant::now() >= claim_at;
             let now = refresh(&sleeper.watches);

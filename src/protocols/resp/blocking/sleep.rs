@@ -1,7 +1,9 @@
 //! The thread of a blocked client sleeps in poll(2), on the notifier's signal and on the end of its input. Later
 //! commands wait.
 
+use crate::connection::attachment::DEAD_LINK_TIMEOUT;
 use crate::connection::client::ConnectedClient;
+use crate::connection::handle::Transport;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::socket::ClientSocket;
 use crate::runtime::bell::BellListener;
@@ -114,6 +116,23 @@ impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         *self.unblocker.0.lock() = None;
         self.count.fetch_sub(1, SeqCst);
+    }
+}
+
+/// Until it is dropped, an attachment ends when its proxy stops acknowledging the checkpoints. Otherwise the pop of a
+/// cut-off worker would take a job minutes later. At other times, a slow reader would trip this timeout.
+pub(super) struct LinkTimeout(Arc<Transport>);
+
+impl LinkTimeout {
+    pub(super) fn start(transport: Arc<Transport>) -> LinkTimeout {
+        transport.socket.set_acknowledgement_timeout(Some(DEAD_LINK_TIMEOUT));
+        LinkTimeout(transport)
+    }
+}
+
+impl Drop for LinkTimeout {
+    fn drop(&mut self) {
+        self.0.socket.set_acknowledgement_timeout(None);
     }
 }
 

@@ -32,6 +32,7 @@ use crate::service::replies::reply_queue::Closed;
 use crate::storage::files::feature::Feature;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 #[cfg(any(test, fuzzing))]
@@ -52,6 +53,7 @@ pub(super) fn serve(
     let mut frames = ProxyInput::new(wire);
     let Some((greeting, cursor)) = read_greeting(&mut frames, client, &mut input).map_err(|_| Closed)? else {
         protocol.state().registration = None;
+        frames.wire.transport().is_status_link.store(true, Relaxed);
         return status::serve(client, frames.wire.socket());
     };
     let own = attach(protocol.state(), client, frames.wire, &greeting, cursor)?;

@@ -25,7 +25,10 @@ fn late_and_foreign_reports_count_only_after_an_outage() {
     view.learn(&report(2, 1, 1, Service::Attachments), &address(1), false, now);
     assert_eq!(view.route.target, Target::Outage);
     view.learn(&report(2, 1, 1, Service::Attachments), &address(1), true, now);
-    assert_eq!(view.route, Route { target: Target::Leader(address(1)), cluster: Some(2), term: 1, outages: 1 });
+    assert_eq!(
+        view.route,
+        Route { target: Target::Leader(address(1)), cluster: Some(2), term: 1, outages: 1, drain: Drain::Off }
+    );
     assert_eq!(view.progress.committed.load(Relaxed), 10);
 }
 

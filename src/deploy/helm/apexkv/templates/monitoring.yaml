@@ -56,4 +56,6 @@ metadata:
     {{- end }}
 spec:
   groups: {{- required "files/alerts.yaml must link to src/deploy/alerts.yaml" $rules.groups | toYaml | nindent 4 }}
+    {{- $proxyRules := .Files.Get "files/proxy-alerts.yaml" | fromYaml }}
+    {{- required "files/proxy-alerts.yaml must link to src/deploy/proxy-alerts.yaml" $proxyRules.groups | toYaml | nindent 4 }}
 {{- end }}
