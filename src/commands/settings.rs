@@ -32,7 +32,7 @@ pub(crate) struct ClusterSetting {
 pub(crate) static POP_REDELIVERY: ClusterSetting =
     ClusterSetting { name: "pop-redelivery", default: "no", normalize: yes_or_no, needs: Feature::Settings };
 
-/// Which keyspace notifications are published, in Redis's letters; see `src/watch/keyspace_events.rs`.
+/// Which keyspace notifications are published, in Redis's letters; see `src/service/pubsub/events.rs`.
 static KEYSPACE_EVENTS: ClusterSetting =
     ClusterSetting { name: EVENTS_SETTING, default: "", normalize: event_classes, needs: Feature::Settings };
 

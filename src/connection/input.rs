@@ -39,6 +39,7 @@ pub(crate) struct ReceiveBuffer {
     grant: Option<Grant>,
     /// Set if the connection uses TLS.
     decryptor: Option<Decryptor>,
+    receives: u64,
 }
 
 impl ReceiveBuffer {
@@ -52,6 +53,7 @@ impl ReceiveBuffer {
             queued_frame: None,
             grant: None,
             decryptor: None,
+            receives: 0,
         }
     }
 
@@ -100,6 +102,11 @@ impl ReceiveBuffer {
         &self.bytes[self.used..]
     }
 
+    /// Returns a number that changes whenever more input may have arrived.
+    pub(crate) fn receives(&self) -> u64 {
+        self.receives
+    }
+
     /// Consumes the first `count` of [`ReceiveBuffer::bytes`], which must be whole frames or all bytes.
     pub(crate) fn consume(&mut self, count: usize) {
         self.used += count;
@@ -125,6 +132,7 @@ impl ReceiveBuffer {
             self.used = 0;
             self.bytes.reserve_exact(IDLE_BYTES);
         }
+        self.receives += 1;
         let received = match &mut self.decryptor {
             None => self.transport.socket.receive(&mut self.bytes),
             Some(decryptor) => decryptor.receive(&mut self.bytes),

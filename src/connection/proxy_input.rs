@@ -23,13 +23,11 @@ pub(crate) struct ProxyInput<'a> {
     pub(crate) wire: &'a mut ReceiveBuffer,
     /// Runs while input waits for the proxy.
     clock: Option<FrameClock>,
-    /// Since when the attachment holds scarce memory for recovered replies. No input resets this time.
-    hinders_since: Option<Instant>,
 }
 
 impl<'a> ProxyInput<'a> {
     pub(crate) fn new(wire: &'a mut ReceiveBuffer) -> ProxyInput<'a> {
-        ProxyInput { wire, clock: None, hinders_since: None }
+        ProxyInput { wire, clock: None }
     }
 
     /// Restarts the time limit of the buffered input.
@@ -42,11 +40,6 @@ impl<'a> ProxyInput<'a> {
         let limits = &client.node().shared.limits;
         let may_pause = buffered.may_pause();
         let now = Instant::now();
-        let hinders = client.attachment.as_ref().is_some_and(|attachment| attachment.hinders_others());
-        if hinders && now >= *self.hinders_since.get_or_insert(now) + limits.frame_timeout(buffered.bytes().len()) {
-            // The next attachment finds the replies again.
-            return Err(Exit::Detach);
-        }
         let began = self.clock.get_or_insert(FrameClock::start(now)).advance(now, may_pause, None, limits);
         let deadline = began + limits.frame_timeout(buffered.bytes().len());
         if now < deadline { Ok(deadline) } else { Err(LATE) }

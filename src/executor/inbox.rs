@@ -84,6 +84,7 @@ impl ClientJob {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
         let txn = &mut txn.of_client(&self.origin.replies);
+        txn.is_proxied = self.numbered.as_ref().is_some_and(|(request, _)| request.id().is_proxied());
         let reply = match &self.work {
             ClientWork::Call(call) => {
                 txn.meter()?.expect(call.args.len() * ARGUMENT_OVERHEAD)?;

@@ -10,10 +10,8 @@ use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::service::budgets::senders::ConnectionId;
 use crate::service::fault::Fault;
-use crate::service::limits::RECORDED_REPLY_BYTES_MAX;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
-use crate::storage::files::record::MAX_VALUE;
 use crate::storage::files::reserved::split_database;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
@@ -229,8 +227,13 @@ impl<J: Job> RanCommand<J> {
     }
 }
 
-/// Returns the origins for the entry of these commands. They omit replies that are longer than `bytes_max`.
-pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> Vec<OriginReplies> {
+/// Returns the origins for the entry of these commands. They omit replies that are longer than `bytes_max`, or
+/// than `proxied_bytes_max` for a proxy: no receipt brings back the items of its pops.
+pub(super) fn origins<J: Job>(
+    commands: &[RanCommand<J>],
+    bytes_max: usize,
+    proxied_bytes_max: usize,
+) -> Vec<OriginReplies> {
     let mut recorded = Vec::new();
     for command in commands.iter().filter(|command| command.is_recorded) {
         let job = &command.task.as_ref().expect("it has just run").job;
@@ -248,9 +251,7 @@ pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> V
         if result.is_ok_and(J::is_streamed) {
             origin.omit(id);
         } else {
-            // No receipt brings back the item of a proxied pop.
-            let keeps_item = id.is_proxied() && job.is_pop() && bytes_max == RECORDED_REPLY_BYTES_MAX;
-            origin.push(id, if keeps_item { MAX_VALUE } else { bytes_max }, |out| job.record(result, out));
+            origin.push(id, if id.is_proxied() { proxied_bytes_max } else { bytes_max }, |out| job.record(result, out));
         }
     }
     origins

@@ -18,9 +18,10 @@ use crate::replica::permissions::Permissions;
 use crate::replica::waiting::LEADERSHIP_LOST;
 use crate::runtime::deadline::Deadline;
 use crate::runtime::memory;
-use crate::service::limits::timeout_ms;
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, RECORDED_REPLY_BYTES_ON_FULL_DISK};
+use crate::service::limits::{has_room_for_value, timeout_ms};
 use crate::service::session::SharedState;
+use crate::storage::files::record::MAX_VALUE;
 use crate::storage::files::reserved::READ_ONLY;
 use crate::storage::files::space_use::mark_upkeep;
 use crate::storage::index::prefixes::Prefixes;
@@ -335,17 +336,24 @@ impl<J: Job> Scheduler<J> {
             let has_entry = needs_entry && valid_at.is_some();
             let before = entries.records.len();
             if has_entry && let Some(applied) = valid_at {
-                footprint.origins = origins(&commands, RECORDED_REPLY_BYTES_MAX);
+                footprint.origins = origins(&commands, RECORDED_REPLY_BYTES_MAX, MAX_VALUE);
                 let mut fits = footprint.encode(&mut entries.records, applied, cells.level);
+                let has_long_replies = footprint.origins.iter().any(|origin| origin.bytes() > RECORDED_REPLY_BYTES_MAX);
+                if has_long_replies && !(fits && has_room_for_value(entries.records.len() - before)) {
+                    entries.records.truncate(before);
+                    footprint.origins = origins(&commands, RECORDED_REPLY_BYTES_MAX, RECORDED_REPLY_BYTES_MAX);
+                    fits = footprint.encode(&mut entries.records, applied, cells.level);
+                }
                 if fits && !footprint.origins.is_empty() && shared.space.may_refuse(entries.records.len()) {
                     // Long replies must not keep a pop from a full disk.
                     entries.records.truncate(before);
-                    footprint.origins = origins(&commands, RECORDED_REPLY_BYTES_ON_FULL_DISK);
+                    let bytes_max = RECORDED_REPLY_BYTES_ON_FULL_DISK;
+                    footprint.origins = origins(&commands, bytes_max, bytes_max);
                     fits = footprint.encode(&mut entries.records, applied, cells.level);
                 }
                 if !fits && !footprint.origins.is_empty() {
                     // Replies must not count against the limits of a command.
-                    footprint.origins = origins(&commands, 0);
+                    footprint.origins = origins(&commands, 0, 0);
                     fits = footprint.encode(&mut entries.records, applied, cells.level);
                 }
                 if fits {

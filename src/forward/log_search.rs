@@ -1,10 +1,10 @@
-//! Finds the replies and messages that proxied connections have missed, in the leader's own log. After a failover many
+//! Finds the replies, messages and keyspace events that proxied connections have missed, in the leader's own log. After a failover many
 //! connections ask at once, so one of their threads reads the log for all that wait, a part at a time. It
 //! alternates between the query that is furthest behind, which the others join on its way, and the one that is furthest
 //! ahead, which must not wait for a long search.
 
 use crate::dispatch::node::NodeContext;
-use crate::error::Error;
+use crate::error::{self, Error};
 use crate::forward::outcomes::Fate;
 use crate::raft::EntryId;
 use crate::replica::control::{Control, EntriesRequest};
@@ -12,16 +12,19 @@ use crate::replica::event::send_control;
 use crate::runtime::grants::{audit, buffers};
 use crate::runtime::mailbox::bounded;
 use crate::service::budgets::memory::{Reservation, Share};
-use crate::service::pubsub::ChannelMessage;
+use crate::service::pubsub::{ChannelMessage, EventReplay};
 use crate::service::replies::reply::WriteResult;
 use crate::service::session::SharedState;
+use crate::storage::compaction::applied_entries::{AppliedEntry, PinnedBytes};
 use crate::storage::files::origin::{COMMANDS_MAX, OriginValue, RequestId};
-use crate::storage::files::record::{self, Kind, Op, Record};
+use crate::storage::files::record::{self, Kind, Op};
 use parking_lot::{Condvar, Mutex};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Each connection may recover so much, whatever the others hold.
 const SPARED_BYTES: usize = 16 << 10;
+/// A longer reply stays in the log until its turn.
+const COPIED_BYTES_MAX: usize = 64;
 
 /// What one connection asks. Each connection has one query at a time.
 pub(crate) struct Query {
@@ -34,6 +37,8 @@ pub(crate) struct Query {
     /// The id of the connection's reply queue. For a subscriber, that queue gets the messages after `delivered`.
     pub(crate) connection: u64,
     pub(crate) delivered: Option<u64>,
+    /// Set if that queue gets keyspace events too.
+    pub(crate) events: Option<EventReplay>,
     /// The applied index at which the search ends.
     pub(crate) through: u64,
 }
@@ -53,9 +58,37 @@ pub(crate) enum SearchError {
     Unavailable,
 }
 
+/// What the log says about one command.
+pub(crate) enum LoggedFate {
+    Copied(Fate),
+    Pinned { index: u64, status: u8, reply: PinnedBytes },
+}
+
+impl LoggedFate {
+    /// Returns the status of a recorded reply.
+    pub(crate) fn status(&self) -> Option<u8> {
+        match self {
+            LoggedFate::Copied(Fate::Replied { status, .. }) | LoggedFate::Pinned { status, .. } => Some(*status),
+            LoggedFate::Copied(_) => None,
+        }
+    }
+
+    /// Returns how many bytes [`LoggedFate::load`] reads.
+    pub(crate) fn pinned_bytes(&self) -> usize {
+        if let LoggedFate::Pinned { reply, .. } = self { reply.length } else { 0 }
+    }
+
+    pub(crate) fn load(self) -> error::Result<Fate> {
+        match self {
+            LoggedFate::Copied(fate) => Ok(fate),
+            LoggedFate::Pinned { index, status, reply } => Ok(Fate::Replied { index, status, bytes: reply.read()? }),
+        }
+    }
+}
+
 /// The fates of a connection's unanswered commands that the log names, by their numbers.
 pub(crate) struct FoundReplies {
-    pub(crate) fates: BTreeMap<u64, Fate>,
+    pub(crate) fates: BTreeMap<u64, LoggedFate>,
     memory: Reservation,
 }
 
@@ -68,11 +101,6 @@ impl FoundReplies {
         audit::extend(bytes);
         self.memory.resize(total);
         true
-    }
-
-    /// Whether these replies may keep other connections from resuming.
-    pub(crate) fn are_in_the_way(&self) -> bool {
-        self.memory.bytes() > SPARED_BYTES && self.memory.share().is_above(2)
     }
 }
 
@@ -93,13 +121,13 @@ impl OpenQuery {
         self.result.is_err() || self.position >= self.query.through
     }
 
-    fn note(&mut self, number: u64, bytes: usize, fate: impl FnOnce() -> Fate) {
+    fn note(&mut self, number: u64, fate: impl FnOnce() -> LoggedFate) {
         let command = number & COMMANDS_MAX;
         let Ok(found) = &mut self.result else { return };
         if command < self.query.first_command {
             return;
         }
-        if found.reserve(bytes + 2 * size_of::<Fate>()) {
+        if found.reserve(COPIED_BYTES_MAX + 2 * size_of::<LoggedFate>()) {
             // Of the attempts of a blocked command, the last one counts.
             found.fates.insert(command, fate());
         } else {
@@ -107,22 +135,26 @@ impl OpenQuery {
         }
     }
 
-    fn learn(&mut self, index: u64, took_effect: bool, number: u64, origin: &[u8]) {
+    fn learn(&mut self, entry: &AppliedEntry<'_>, number: u64, origin: &[u8]) {
+        let (index, took_effect) = (entry.record.id.index, entry.took_effect);
         if self.query.floor.is_none_or(|floor| index <= floor.max(self.position)) {
             return;
         }
+        let applied = |result| move || LoggedFate::Copied(Fate::Applied(result));
         match OriginValue::parse(number, origin).expect("a record is checked before it is staged") {
             OriginValue::Direct if took_effect => {
-                self.note(number, 0, || Fate::Applied(WriteResult::Written { version: index, existed: 0 }))
+                self.note(number, applied(WriteResult::Written { version: index, existed: 0 }))
             }
-            OriginValue::Direct => {
-                self.note(number, 0, || Fate::Applied(WriteResult::Refused { operation: 0, current: 0 }))
-            }
+            OriginValue::Direct => self.note(number, applied(WriteResult::Refused { operation: 0, current: 0 })),
             OriginValue::Replies(replies) if took_effect => {
                 for reply in replies {
-                    let replied = |bytes: &[u8]| Fate::Replied { index, status: reply.status, bytes: bytes.to_vec() };
-                    self.note(reply.number, reply.bytes.map_or(0, <[u8]>::len), || {
-                        reply.bytes.map_or(Fate::ReplyOmitted, replied)
+                    let status = reply.status;
+                    self.note(reply.number, || match reply.bytes {
+                        None => LoggedFate::Copied(Fate::ReplyOmitted),
+                        Some(bytes) if bytes.len() > COPIED_BYTES_MAX => {
+                            LoggedFate::Pinned { index, status, reply: entry.pin(bytes) }
+                        }
+                        Some(bytes) => LoggedFate::Copied(Fate::Replied { index, status, bytes: bytes.to_vec() }),
                     });
                 }
             }
@@ -215,8 +247,7 @@ impl LogSearch {
     }
 }
 
-/// Takes an entry, and whether that entry took effect.
-type Visit<'a> = &'a mut dyn FnMut(&Record<'_>, bool);
+type Visit<'a> = &'a mut dyn FnMut(&AppliedEntry<'_>);
 
 impl SearchPart {
     /// Searches the entries that `read` visits, for the queries that have come so far.
@@ -227,9 +258,22 @@ impl SearchPart {
         };
         let missed: BTreeMap<_, _> =
             queries.values().filter(|open| open.position >= after).filter_map(missed_indexes).collect();
-        let read = read(&mut |entry, took_effect| {
-            *last = entry.id;
-            let payload = if entry.kind == Kind::Command { entry.payload } else { &[] };
+        let events_of = |OpenQuery { query, .. }: &OpenQuery| Some((query.connection, query.events.clone()?));
+        let listeners: Vec<_> = queries.values().filter_map(events_of).collect();
+        let mut lacking_events = BTreeSet::new();
+        let read = read(&mut |entry| {
+            *last = entry.record.id;
+            let took_effect = entry.took_effect;
+            let payload = if entry.record.kind == Kind::Command { entry.record.payload } else { &[] };
+            let has_missed = |id| missed.get(&id).is_some_and(|indexes| indexes.contains(&last.index));
+            let replay = |message: ChannelMessage<'_>| shared.channels.replay(message, has_missed);
+            // All listeners that have missed one entry have the same settings.
+            if took_effect
+                && let Some((_, events)) = listeners.iter().find(|(id, _)| has_missed(*id))
+                && events.run(last.index, payload, &replay).is_err()
+            {
+                lacking_events.extend(listeners.iter().map(|(id, _)| *id).filter(|id| has_missed(*id)));
+            }
             for op in record::ops(payload).flatten() {
                 match op {
                     Op::Origin { key, value } => {
@@ -238,17 +282,19 @@ impl SearchPart {
                             && id.is_proxied()
                             && open.position >= after
                         {
-                            open.learn(last.index, took_effect, id.number, value);
+                            open.learn(entry, id.number, value);
                         }
                     }
                     Op::Message { channel, payload } if took_effect && !missed.is_empty() => {
-                        let has_missed = |id| missed.get(&id).is_some_and(|indexes| indexes.contains(&last.index));
-                        shared.channels.replay(ChannelMessage { channel, payload }, has_missed);
+                        replay(ChannelMessage { channel, payload });
                     }
                     _ => {}
                 }
             }
         });
+        for open in queries.values_mut().filter(|open| lacking_events.contains(&open.query.connection)) {
+            open.result = Err(SearchError::Gap);
+        }
         if let Err(error) = read {
             for open in queries.values_mut().filter(|open| open.position == after) {
                 open.result = Err(error);

@@ -1,7 +1,7 @@
 //! Makes a reply outlast its command: its stored values are either copied, or verified and pinned.
 
 use crate::keyspace::txn::{CommandResult, Reason, Stop, Txn};
-use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX};
+use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX, has_room_for_value};
 use crate::service::replies::fields::split_fields;
 use crate::service::replies::format::{pin_fields, reply_too_long, unreadable};
 use crate::service::replies::reply::{PackedList, Reply, StoredShape, StoredValue};
@@ -19,7 +19,7 @@ impl Txn<'_> {
     /// Prepares the final reply of a run. Its values stay in the store if they are too many for an entry to record.
     /// They are verified now, so that a write whose reply cannot be sent has no effect.
     pub(crate) fn keep(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
-        let reply = if reply.stored_bytes() > RECORDED_REPLY_BYTES_MAX {
+        let reply = if !self.may_record(reply.stored_bytes()) {
             check_length(&reply)?;
             read_values(reply, |stored, shape| self.pin(stored, shape))?
         } else {
@@ -27,6 +27,14 @@ impl Txn<'_> {
         };
         check_length(&reply)?;
         Ok(reply)
+    }
+
+    fn may_record(&mut self, bytes: usize) -> bool {
+        if bytes <= RECORDED_REPLY_BYTES_MAX {
+            return true;
+        }
+        let is_needed = self.is_proxied && self.view.has_effects();
+        is_needed && has_room_for_value(bytes) && self.meter().is_ok_and(|meter| meter.can_afford(bytes))
     }
 
     fn copy(&mut self, stored: &StoredValue<'_>, shape: StoredShape) -> CommandResult<'static> {

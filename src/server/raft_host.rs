@@ -7,10 +7,10 @@ use crate::replica::agreed_time::ClusterTime;
 use crate::replica::event::Event;
 use crate::replica::position::Position;
 use crate::replica::read_lease::shared::ReadLeaseMessage;
+use crate::service::pubsub::Leadership;
 use crate::storage::index::messages::MessageEntry;
 use crate::storage::index::own_origins::OriginReport;
 use crate::storage::log::jobs::Job;
-use crate::watch::keyspace_events::Leadership;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

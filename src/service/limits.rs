@@ -66,6 +66,7 @@ pub(crate) const DIRECT_READ_TIME_MAX: Duration = Duration::from_millis(20);
 /// The most memory that such a read takes, with its reply.
 pub(crate) const READ_STEP_BYTES: usize = 5 << 20;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
+/// The replies to a proxy are bounded only by memory.
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 /// The same in an entry for which full disks would otherwise lack the room.
 pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;

@@ -1,5 +1,5 @@
 //! Watches: clients learn of every change to a key or a prefix, in revision order and once. Nothing here knows a
-//! protocol or a socket, and only `notifier` and `keyspace_events` have a thread or a clock.
+//! protocol or a socket, and only `notifier` has a thread or a clock.
 //!
 //! A watch is a range of keys and a position in the [history](crate::storage::index::history); it has no queue of
 //! events. The *notifier* reads each change once, marks the watches that it concerns as *pending*, and wakes their
@@ -16,10 +16,8 @@
 //! | `stream` | the watches of one connection, which take turns |
 //! | `wait_queues`, `waiters` | the queues of clients in blocking commands; joining and leaving them |
 //! | `notifier` | the notifier's thread |
-//! | `keyspace_events` | the leader's thread that publishes keyspace notifications |
 
 mod cursor;
-pub(crate) mod keyspace_events;
 pub(crate) mod message;
 pub(crate) mod node;
 pub(crate) mod notifier;

@@ -50,7 +50,6 @@ pub(crate) const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// Both ends give a link up when the other has acknowledged nothing for so long. That precedes the libraries' usual
 /// timeout of 5 s.
 pub(crate) const DEAD_LINK_TIMEOUT: Duration = Duration::from_secs(3);
-const DELIVERY_POLL: Duration = Duration::from_micros(200);
 
 /// Why an attachment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +109,8 @@ pub(crate) struct Attachment {
     pub(crate) awaits_pushes: bool,
     /// For a subscriber: an index by which all its subscriptions had begun. No cursor may be older.
     pub(crate) subscribed_at: Option<u64>,
+    /// For a subscriber: whether a subscription may match keyspace events. The cursor then covers those too.
+    pub(crate) may_get_events: bool,
     /// The greeting's floor. Only a user has one.
     pub(crate) floor: Option<u64>,
     /// The replies from the log that have yet to be sent. Never empty.
@@ -137,6 +138,7 @@ impl Attachment {
             preamble: PreambleChange::default(),
             awaits_pushes: false,
             subscribed_at: None,
+            may_get_events: false,
             found: None,
             may_write: false,
             has_advanced: false,
@@ -260,8 +262,10 @@ impl Attachment {
     /// Waits until this node has queued all messages up to `index`. Then calls `cut` between two deliveries, and returns
     /// the index through which the messages were queued at that moment.
     pub(crate) fn cut_messages(&self, pipeline: &Pipeline, index: u64, cut: impl Fn()) -> Result<u64, Closed> {
+        let channels = &pipeline.node.shared.channels;
+        let events_term = self.may_get_events.then_some(self.framing.term);
         loop {
-            let delivered = pipeline.node.shared.channels.between_deliveries(&cut);
+            let delivered = channels.between_deliveries(events_term, &cut);
             // A deposed leader may skip entries with a snapshot.
             if !self.framing.is_current() {
                 return Err(Closed);
@@ -270,7 +274,7 @@ impl Attachment {
                 return Ok(delivered);
             }
             step::pause();
-            std::thread::sleep(DELIVERY_POLL);
+            channels.give_messenger_a_turn();
         }
     }
 

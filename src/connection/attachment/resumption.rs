@@ -5,7 +5,7 @@ use crate::connection::attachment::frames::Greeting;
 use crate::connection::attachment::{Attachment, Exit};
 use crate::dispatch::request::Request;
 use crate::forward::batch::answer_by_fate;
-use crate::forward::log_search::{FoundReplies, Query};
+use crate::forward::log_search::{FoundReplies, LoggedFate, Query};
 use crate::forward::outcomes::Fate;
 use crate::keyspace::command::flags::BLIND;
 use crate::service::fault::Fault;
@@ -38,17 +38,13 @@ impl Attachment {
             last_term: greeting.last_term,
             connection,
             delivered: self.subscribed_at.map(|_| self.cursor.delivered),
+            events: None,
             through,
         }
     }
 
     pub(crate) fn note_found(&mut self, found: FoundReplies) {
         self.found = Some(found).filter(|found| !found.fates.is_empty());
-    }
-
-    /// See [`FoundReplies::are_in_the_way`].
-    pub(crate) fn hinders_others(&self) -> bool {
-        self.found.as_ref().is_some_and(FoundReplies::are_in_the_way)
     }
 
     /// Whether the log names this command, or a later one. Such a command must not run: a refused `SET k 1` would
@@ -63,7 +59,7 @@ impl Attachment {
     }
 
     /// Takes the fate of the first command without a reply, if the log names that command.
-    pub(crate) fn take_fate(&mut self) -> Option<Fate> {
+    pub(crate) fn take_fate(&mut self) -> Option<LoggedFate> {
         let mut found = self.found.take()?;
         let fate = found.fates.remove(&self.cursor.answered);
         self.note_found(found);

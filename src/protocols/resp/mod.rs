@@ -301,7 +301,10 @@ impl Resp {
             }
             LocalCommand::Proxy => return proxied::serve(self, client, input),
             LocalCommand::Monitor => monitor::run(state, client)?,
-            LocalCommand::Reset => login::run_reset(state, client),
+            LocalCommand::Reset => {
+                subscribe::await_published(state, client, input)?;
+                login::run_reset(state, client);
+            }
             LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
             LocalCommand::FlushScripts(call) => {
                 let principal = client.session.caller.principal();

@@ -101,6 +101,9 @@ pub(super) struct RespState {
     pub(super) remote: Remote,
     pub(super) revocation: RevocationCheck,
     pub(super) sleeper: Option<Sleeper>,
+    /// [`ReceiveBuffer::receives`](crate::connection::input::ReceiveBuffer::receives) when an UNSUBSCRIBE last asked
+    /// for the leader's index.
+    pub(super) receives_at_sync: Option<u64>,
     /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is
     /// discarded.
     pub(super) local: Option<LocalCommand>,
@@ -267,6 +270,7 @@ impl RespState {
             remote: Remote::new(options.persona.is_cluster),
             revocation: RevocationCheck::default(),
             sleeper: None,
+            receives_at_sync: None,
             local: None,
         }
     }

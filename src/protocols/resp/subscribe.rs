@@ -21,9 +21,9 @@ use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
 use crate::service::budgets::memory::Share;
 use crate::service::fault::Fault;
-use crate::service::limits::SENTINEL_SESSION_BYTES;
+use crate::service::limits::{SENTINEL_SESSION_BYTES, timeout_ms};
 use crate::service::pubsub::{MessagePath, StreamPosition, Subscriber, SubscriptionKind, Subscriptions};
-use crate::service::replies::format::{Encoded, ReplyFormat};
+use crate::service::replies::format::{Encoded, ReplyFormat, ReplySummary};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
 use apexkv_client::protocol::Status;
@@ -32,6 +32,7 @@ use std::time::{Duration, Instant};
 
 /// The pause before a busy leader is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_ROOT_SECRET: &str =
     "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
@@ -93,6 +94,9 @@ pub(super) fn run(
     let format = encode::format(state.version);
     let kind = kind_of(&command);
     client.pipeline.wait_for_replies()?;
+    if command.ends_with("unsubscribe") {
+        await_published(state, client, input)?;
+    }
     let _step = Step::begin();
     // Each name is copied, and gets a confirmation.
     if let Err(shortage) =
@@ -159,6 +163,47 @@ pub(super) fn run(
     Ok(flow)
 }
 
+/// Precedes the end of a subscription: waits until the messages of all answered PUBLISH commands are queued. Without a
+/// leader, or after [`DELIVERY_TIMEOUT`], it goes on.
+pub(super) fn await_published(
+    state: &mut RespState,
+    client: &mut ConnectedClient,
+    input: &ReceiveBuffer,
+) -> Result<(), Closed> {
+    let node = Arc::clone(&client.host.node);
+    let is_subscribed = state.is_subscribed() && state.sentinel.is_none();
+    let Some(attached) = node.attached.get().filter(|attached| is_subscribed && !attached.is_embedded) else {
+        return Ok(());
+    };
+    let deadline = Instant::now() + DELIVERY_TIMEOUT;
+    let mut index = attached.values.store.applied();
+    let mut events_term = None;
+    match client.host.route() {
+        Route::Local(term) => events_term = state.subscriptions.as_ref().filter(|all| all.uses_feed()).map(|_| term),
+        // One answer of the leader is recent enough for all commands that have arrived before the question.
+        Route::Link(..) if state.receives_at_sync != Some(input.receives()) => {
+            state.receives_at_sync = Some(input.receives());
+            let reply = ask_for_index(state, client, timeout_ms(DELIVERY_TIMEOUT))?;
+            index = if reply.status == Status::Ok { reply.index } else { index };
+        }
+        _ => {}
+    }
+    let channels = &node.shared.channels;
+    while channels.between_deliveries(events_term, || ()) < index && Instant::now() < deadline {
+        channels.give_messenger_a_turn();
+    }
+    Ok(())
+}
+
+/// Asks the leader for its applied index, in a linearizable read.
+fn ask_for_index(state: &mut RespState, client: &mut ConnectedClient, timeout_ms: u32) -> Result<ReplySummary, Closed> {
+    let principal = client.session.caller.principal();
+    let call = Call { command: &SUBSCRIPTION_START, args: request_of([SUBSCRIPTION_START.name.as_bytes()]) };
+    let request = Request { action: Action::Call(call), format: encode::format(state.version | hide::ALL), timeout_ms };
+    client.pipeline.begin(Some(Instant::now()));
+    client.call(&mut state.remote, request, &principal)
+}
+
 /// Sends the reply to a change of subscriptions. It counts as a message, because a client like Celery subscribes to
 /// the results of all its tasks before it reads anything.
 fn confirm(state: &RespState, client: &mut ConnectedClient, slot: SlotId, reply: &Reply<'_>) {
@@ -182,12 +227,8 @@ fn find_start(state: &mut RespState, client: &mut ConnectedClient) -> Result<Opt
     };
     let timeout_ms = state.timeout_ms(&node.shared);
     let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
-    let principal = client.session.caller.principal();
-    let call = Call { command: &SUBSCRIPTION_START, args: request_of([SUBSCRIPTION_START.name.as_bytes()]) };
-    let request = Request { action: Action::Call(call), format: encode::format(state.version | hide::ALL), timeout_ms };
     let index = loop {
-        client.pipeline.begin(Some(Instant::now()));
-        let reply = client.call(&mut state.remote, request.clone(), &principal)?;
+        let reply = ask_for_index(state, client, timeout_ms)?;
         match reply.status {
             Status::Ok => break reply.index,
             // The feature level is too low, the leader is too old for the question, or the client is to be refused.

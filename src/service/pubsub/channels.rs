@@ -3,6 +3,7 @@
 use crate::raft::NodeId;
 use crate::replica::permissions::Permissions;
 use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription, replay};
+use crate::service::pubsub::events::EventPublisher;
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
 use crate::service::pubsub::keyspace::{are_events_enabled, need_to_subscribe};
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
@@ -13,12 +14,16 @@ use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::values::Values;
 use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::thread::Thread;
+use std::time::Duration;
 
 /// The memory of a name in a reply, besides its bytes.
 const LISTED_NAME_OVERHEAD: usize = 100;
+const DELIVERY_POLL: Duration = Duration::from_micros(200);
 
 /// Whether a subscription names a channel or a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +98,14 @@ impl Tables {
     }
 }
 
+/// The last entry whose messages are queued.
+#[derive(Default)]
+pub(super) struct Delivered {
+    index: u64,
+    /// The term in which this node has published the keyspace events up to that entry too, or 0.
+    events_term: u64,
+}
+
 /// All subscriptions that a node knows.
 #[derive(Default)]
 pub struct Channels {
@@ -100,8 +113,9 @@ pub struct Channels {
     pub(super) feed: Feed,
     /// The number of subscriptions on this node.
     local_count: AtomicUsize,
-    /// Held while messages of the log are matched and not yet queued. It has the index of the last delivered entry.
-    pub(super) delivering: Mutex<u64>,
+    /// Held while messages of the log are matched and not yet queued.
+    pub(super) delivering: Mutex<Delivered>,
+    messenger: Mutex<Option<Thread>>,
     /// The last applied entry, and the last one that was passed on for delivery.
     applied: AtomicU64,
     last_to_deliver: AtomicU64,
@@ -155,14 +169,27 @@ impl Channels {
         }
     }
 
-    /// Delivers the messages of applied entries to the local subscribers. A corrupt entry is reported, and closes them.
-    pub(crate) fn deliver_logged(&self, entries: &[MessageEntry], values: &Values) {
+    /// Delivers the applied entries up to `last`, of which only `entries` have messages or lists of events. A corrupt
+    /// entry is reported, and closes the local subscribers.
+    pub(crate) fn deliver_logged(
+        &self,
+        entries: &[MessageEntry],
+        last: u64,
+        events: &mut EventPublisher,
+        values: &Values,
+    ) {
         let mut delivered = self.delivering.lock();
-        let path = MessagePath::by_setting(values);
+        let path = LazyCell::new(|| MessagePath::by_setting(values));
         let mut delivery = Delivery::default();
         for entry in entries {
-            *delivered = entry.index;
-            let carrier = Carrier::Log(StreamPosition { path, index: entry.index });
+            if events.has_work() {
+                delivery.flush();
+                events.publish(entry.index, Some(entry).filter(|entry| entry.has_events), self, values);
+            }
+            if !entry.has_messages {
+                continue;
+            }
+            let carrier = Carrier::Log(StreamPosition { path: *path, index: entry.index });
             let read = entry.read(|channel, payload| {
                 deliver(&mut delivery, &self.matching(channel), ChannelMessage { channel, payload }, carrier);
             });
@@ -171,13 +198,16 @@ impl Channels {
                 (values.on_damage)(&error);
             }
         }
+        delivery.flush();
+        events.publish(last, None, self, values);
+        *delivered = Delivered { index: last, events_term: events.term_at(last) };
     }
 
     /// Closes all local subscribers instead of delivering the entries up to `last`.
-    pub(crate) fn skip_logged(&self, last: Option<&MessageEntry>) {
+    pub(crate) fn skip_logged(&self, last: u64) {
         let mut delivered = self.delivering.lock();
         self.close_if(|_| true);
-        *delivered = last.map_or(*delivered, |entry| entry.index);
+        *delivered = Delivered { index: last, events_term: 0 };
     }
 
     /// For the Raft thread: of the newly `applied` entries, only those up to `last_to_deliver` need a delivery.
@@ -189,12 +219,28 @@ impl Channels {
     }
 
     /// Calls `act` while no delivery runs. Returns the index through which all messages of the log are queued, and
-    /// after which none is.
-    pub(crate) fn between_deliveries(&self, act: impl FnOnce()) -> u64 {
+    /// after which none is. With the term of this leader, the same holds for keyspace events, or the result is 0.
+    pub(crate) fn between_deliveries(&self, events_term: Option<u64>, act: impl FnOnce()) -> u64 {
         let delivered = self.delivering.lock();
         act();
+        if let Some(term) = events_term {
+            return if term == delivered.events_term { delivered.index } else { 0 };
+        }
         let applied = self.applied.load(SeqCst);
-        if *delivered < self.last_to_deliver.load(SeqCst) { *delivered } else { applied.max(*delivered) }
+        if delivered.index < self.last_to_deliver.load(SeqCst) { delivered.index } else { applied.max(delivered.index) }
+    }
+
+    /// Names the thread that calls [`Channels::deliver_logged`].
+    pub(crate) fn set_messenger(&self, thread: Thread) {
+        *self.messenger.lock() = Some(thread);
+    }
+
+    /// For a thread that waits for a delivery. Entries without messages do not wake the messenger.
+    pub(crate) fn give_messenger_a_turn(&self) {
+        if let Some(thread) = &*self.messenger.lock() {
+            thread.unpark();
+        }
+        std::thread::sleep(DELIVERY_POLL);
     }
 
     /// Delivers an earlier message of the log to each local subscriber whose connection `has_missed` it.

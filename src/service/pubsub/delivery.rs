@@ -132,7 +132,7 @@ impl Delivery {
         }
     }
 
-    fn flush(&mut self) {
+    pub(super) fn flush(&mut self) {
         for collected in std::mem::take(&mut self.collected).into_values() {
             self.send(&collected.subscriber, collected.messages);
         }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `channels` | the subscribers on this node and on others |
 //! | `delivery` | which of them get a message, and sending it |
+//! | `events` | the keyspace notifications of an entry |
 //! | `feed` | which leader sends the feed, and which subscribers survive a leader change |
 //! | `keyspace` | the channels of keyspace notifications, and the permissions for all channels |
 //! | `path` | whether messages take the log or the feed |
@@ -15,6 +16,7 @@
 
 mod channels;
 mod delivery;
+mod events;
 mod feed;
 pub(crate) mod keyspace;
 mod path;
@@ -24,6 +26,7 @@ mod subscriptions;
 
 pub(crate) use channels::{Channels, RemoteNode, TopicKind, Voter};
 pub(crate) use delivery::ChannelMessage;
+pub(crate) use events::{EventPublisher, EventReplay, Leadership};
 pub(crate) use feed::{Leader, Subscriber};
 pub(crate) use path::{MessagePath, REPLICATION_SETTING, StreamPosition};
 pub(crate) use shard::{shard_channel, shard_name};

@@ -69,7 +69,13 @@ impl TestNode {
     }
 
     fn deliver(&mut self) {
-        self.channels.deliver_logged(&self.storage.applier.take_messages(), &self.values);
+        let entries = self.storage.applier.take_messages();
+        self.channels.deliver_logged(
+            &entries,
+            self.storage.applier.applied(),
+            &mut EventPublisher::default(),
+            &self.values,
+        );
     }
 
     fn subscribe(&mut self, name: &str) -> TestSubscriber {

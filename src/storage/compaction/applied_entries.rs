@@ -3,8 +3,10 @@
 
 use crate::error::Result;
 use crate::storage::files::record::{self, Record};
+use crate::storage::files::segment::Segment;
 use crate::storage::index::applier::Applier;
 use crate::storage::log::{Log, LogSlice};
+use std::sync::Arc;
 
 /// About this much of the log is pinned, and later copied, at a time.
 const PINNED_BYTES: u64 = 1 << 20;
@@ -14,6 +16,50 @@ pub(crate) struct AppliedEntries {
     slices: Vec<LogSlice>,
     /// For each entry, whether its operations took effect.
     effects: Vec<bool>,
+    /// The segments of the entries, each with the offsets of its entries.
+    places: Vec<(Arc<Segment>, Vec<u32>)>,
+}
+
+/// One of [`AppliedEntries`], while they are read.
+pub(crate) struct AppliedEntry<'a> {
+    pub(crate) record: Record<'a>,
+    pub(crate) took_effect: bool,
+    segment: &'a Arc<Segment>,
+    payload_offset: u64,
+}
+
+impl AppliedEntry<'_> {
+    /// Returns the location of `part`, which must be a part of the payload.
+    pub(crate) fn pin(&self, part: &[u8]) -> PinnedBytes {
+        let start = part.as_ptr().addr() - self.record.payload.as_ptr().addr();
+        assert!(start + part.len() <= self.record.payload.len(), "the bytes are not in entry {}", self.record.id);
+        PinnedBytes {
+            segment: Arc::clone(self.segment),
+            offset: self.payload_offset + start as u64,
+            length: part.len(),
+            crc: crc32fast::hash(part),
+        }
+    }
+}
+
+/// A part of an entry. It stays readable however the log changes.
+pub(crate) struct PinnedBytes {
+    segment: Arc<Segment>,
+    offset: u64,
+    pub(crate) length: usize,
+    crc: u32,
+}
+
+impl PinnedBytes {
+    /// Copies and verifies the bytes.
+    pub(crate) fn read(&self) -> Result<Vec<u8>> {
+        let mut copy = Vec::new();
+        self.segment.with_bytes(self.offset, self.length, &mut |bytes| copy.extend_from_slice(bytes));
+        if copy.len() != self.length || crc32fast::hash(&copy) != self.crc {
+            return Err(crate::storage::corrupt(self.segment.name(), self.offset, "a recorded reply has changed"));
+        }
+        Ok(copy)
+    }
 }
 
 impl Log {
@@ -31,19 +77,34 @@ impl Log {
             return None;
         }
         let count = self.fit(first, applier.applied(), PINNED_BYTES);
-        Some(AppliedEntries { slices: self.pieces(first, count), effects: applier.effects(first, after + count) })
+        let mut places = Vec::new();
+        let mut next = first;
+        while next < first + count {
+            let holder = self.segment_of(next);
+            let end = holder.next().min(first + count);
+            let offsets = &holder.offsets[(next - holder.first) as usize..(end - holder.first) as usize];
+            places.push((Arc::clone(&holder.segment), offsets.to_vec()));
+            next = end;
+        }
+        Some(AppliedEntries {
+            slices: self.pieces(first, count),
+            effects: applier.effects(first, after + count),
+            places,
+        })
     }
 }
 
 impl AppliedEntries {
-    /// Verifies the entries, and calls `visit` with each and with whether it took effect.
-    pub(crate) fn read(self, mut visit: impl FnMut(&Record<'_>, bool)) -> Result<()> {
-        let mut effects = self.effects.into_iter();
+    /// Verifies the entries, and calls `visit` with each.
+    pub(crate) fn read(self, mut visit: impl FnMut(&AppliedEntry<'_>)) -> Result<()> {
+        let places = self.places.iter().flat_map(|(segment, offsets)| offsets.iter().map(move |at| (segment, *at)));
+        let mut details = self.effects.into_iter().zip(places);
         for slice in &self.slices {
             let mut records = Vec::new();
             slice.write_to(&mut records)?;
-            for (bytes, took_effect) in record::split(&records).zip(&mut effects) {
-                visit(&record::view(bytes).0, took_effect);
+            for (bytes, (took_effect, (segment, offset))) in record::split(&records).zip(&mut details) {
+                let payload_offset = u64::from(offset) + record::HEADER_BYTES as u64;
+                visit(&AppliedEntry { record: record::view(bytes).0, took_effect, segment, payload_offset });
             }
         }
         Ok(())

@@ -12,6 +12,7 @@ use crate::protocols::resp::proxied::records::{Modes, Record};
 use crate::protocols::resp::state::RespState;
 use crate::protocols::resp::subscribe::kind_of;
 use crate::runtime::grants::step::Step;
+use crate::service::pubsub::keyspace::are_events_enabled;
 use crate::service::pubsub::{SubscriptionKind, Subscriptions};
 use crate::service::replies::reply_queue::Closed;
 use crate::service::scripts::script_cache::{Script, ScriptCache};
@@ -38,6 +39,7 @@ pub(super) struct Preamble {
     settings: Vec<u8>,
     modes: Option<Modes>,
     watches: usize,
+    pub(super) covers_events: bool,
     /// The SHA-1 and the length of each script, oldest first. The last `new_scripts` have no record yet.
     scripts: VecDeque<(String, usize)>,
     new_scripts: usize,
@@ -120,6 +122,9 @@ impl Preamble {
         let before = change.records.len();
         cover(&pipeline.node, 2 * self.unrecorded_bytes(state))?;
         self.put_changes(state, has_session_command, cache, &mut change.records);
+        let has_events = || pipeline.node.attached.get().is_some_and(|attached| are_events_enabled(&attached.values));
+        let gets_events = state.subscriptions.as_ref().is_some_and(Subscriptions::uses_feed) && has_events();
+        self.must_rewrite |= gets_events != self.covers_events;
         let added = change.records.len() - before;
         self.bytes += added;
 
@@ -127,7 +132,8 @@ impl Preamble {
         let has_new_login = self.principal.as_ref().is_none_or(|recorded| !Arc::ptr_eq(recorded, &principal));
         if self.must_rewrite || has_new_login || (added > 0 && self.has_doubled()) {
             cover(&pipeline.node, 3 * self.bytes)?;
-            *change = PreambleChange { records: self.rewrite(state, principal, cache), replaces_all: true };
+            *change =
+                PreambleChange { records: self.rewrite(state, principal, gets_events, cache), replaces_all: true };
         }
         attachment.awaits_pushes = state.is_listening() || state.tracking.is_some();
         attachment.cursor.is_tied_to_node = is_tied_to_node(state);
@@ -179,7 +185,13 @@ impl Preamble {
         self.watches = watched.len();
     }
 
-    fn rewrite(&mut self, state: &RespState, principal: Arc<Principal>, cache: &ScriptCache) -> Vec<u8> {
+    fn rewrite(
+        &mut self,
+        state: &RespState,
+        principal: Arc<Principal>,
+        gets_events: bool,
+        cache: &ScriptCache,
+    ) -> Vec<u8> {
         let mut out = Vec::new();
         if let ClientIdentity::LoggedIn { name, secret, .. } = &principal.identity {
             Record::Login { name, secret }.put(&mut out);
@@ -191,6 +203,10 @@ impl Preamble {
             for name in state.subscriptions.iter().flat_map(|subscriptions| subscriptions.names(kind)) {
                 Record::Subscribe(kind, &name).put(&mut out);
             }
+        }
+        self.covers_events = gets_events;
+        if gets_events {
+            Record::CoversEvents.put(&mut out);
         }
         self.bytes = out.len();
         self.bytes_at_rewrite = out.len();
@@ -234,6 +250,7 @@ fn settings_of(state: &RespState) -> Vec<u8> {
         remote: _,
         revocation: _,
         sleeper: _,
+        receives_at_sync: _,
     } = state;
     let mut out = Vec::new();
     Record::Labels([name, library_name, library_version].map(String::clone)).put(&mut out);

@@ -40,6 +40,9 @@ pub(super) enum Record<'a> {
     },
     Unwatch,
     Script(&'a [u8]),
+    /// The cursor covers keyspace events, which that of 0.5.0 does not. That release closes a connection with this
+    /// record, as it closes any that gets events.
+    CoversEvents,
 }
 
 impl<'a> Record<'a> {
@@ -71,6 +74,7 @@ impl<'a> Record<'a> {
             }
             Record::Unwatch => put(&[b"unwatch"]),
             Record::Script(text) => put(&[b"script", text]),
+            Record::CoversEvents => put(&[b"events"]),
         }
     }
 
@@ -96,6 +100,7 @@ impl<'a> Record<'a> {
                 Record::Watch { database: database(number).ok()?, key, since: str::from_utf8(since).ok()?.parse().ok() }
             }
             [b"unwatch"] => Record::Unwatch,
+            [b"events"] => Record::CoversEvents,
             [b"script", text] if text.len() <= SCRIPT_BYTES_MAX => Record::Script(text),
             _ => return None,
         })

@@ -11,7 +11,7 @@ use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Context;
 use crate::connection::proxy_input::ProxyInput;
 use crate::dispatch::blocking::Blocking;
-use crate::forward::log_search::SearchError;
+use crate::forward::log_search::{Query, SearchError};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::check_key;
 use crate::keyspace::multi::WatchedKey;
@@ -24,20 +24,23 @@ use crate::protocols::resp::subscribe::new_subscriptions;
 use crate::protocols::resp::tracking::{Tracking, TrackingOptions};
 use crate::runtime::grants::step::Step;
 use crate::service::limits::{CHANNEL_BYTES_MAX, WATCHED_BYTES_MAX, WATCHED_KEYS_MAX, timeout_ms};
-use crate::service::pubsub::keyspace::are_events_enabled;
-use crate::service::pubsub::{Leader, StreamPosition, Subscriptions};
+use crate::service::pubsub::keyspace::EventSettings;
+use crate::service::pubsub::{EventReplay, Leader, StreamPosition, Subscriptions};
 use crate::service::replies::values::Values;
 use crate::service::scripts::script_cache::Script;
+use crate::service::session::SharedState;
 use crate::storage::files::record::MAX_VALUE;
 use apexkv_client::user::Need;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const DENIED: Exit = Exit::End("the connection has lost its login, or the right to a subscription");
 const TIED_TO_NODE: Exit =
     Exit::End("no other node can continue MONITOR, tracking with REDIRECT, or an XREAD of so many streams");
-const UNLOGGED_MESSAGES: Exit =
-    Exit::End("messages may be lost, because keyspace events or pubsub-replication no bypass the log");
+const UNLOGGED_MESSAGES: Exit = Exit::End("messages may be lost, because pubsub-replication no bypasses the log");
+const UNKNOWN_EVENTS: Exit =
+    Exit::End("keyspace events may be lost, because their settings have just changed, or the last leader was of 0.5.0");
 
 /// A preamble may name so many subscriptions that the client has ended, and may no longer have.
 const DENIED_NAMES_MAX: usize = 64;
@@ -84,20 +87,25 @@ pub(super) fn run(
         commit_fence(client, greeting.term)?;
     }
 
-    let through = match state.subscriptions.as_ref().filter(|_| state.is_subscribed()) {
+    let subscriptions = state.subscriptions.as_ref().filter(|_| state.is_subscribed());
+    let through = match subscriptions {
         Some(subscriptions) => join_delivery(client, subscriptions, values)?,
         None => {
             // The preamble may have subscribed and unsubscribed.
-            node.shared.channels.between_deliveries(|| client.session.replies.with(|slots| slots.messages.drop_held()));
+            let drop_held = || client.session.replies.with(|slots| slots.messages.drop_held());
+            node.shared.channels.between_deliveries(None, drop_held);
             values.store.applied()
         }
     };
+    let may_get_events = subscriptions.is_some_and(Subscriptions::uses_feed);
+    let events = if may_get_events { event_replay(&node.shared, values, &preamble, cursor.delivered)? } else { None };
     let path = node.message_path();
     let (attachment, pipeline) = client.attached();
     if attachment.floor.is_some_and(|floor| path.is_logged && path.has_switched_after(floor)) {
         return Err(UNLOGGED_MESSAGES);
     }
-    match state.node.log_search.find(&node, attachment.query(greeting, pipeline.replies.id(), through)) {
+    let query = Query { events, ..attachment.query(greeting, pipeline.replies.id(), through) };
+    match state.node.log_search.find(&node, query) {
         Ok(found) => attachment.note_found(found),
         Err(SearchError::Gap) if attachment.framing.is_current() => return Err(GAP),
         Err(_) => return Err(Exit::Detach),
@@ -107,6 +115,21 @@ pub(super) fn run(
         tracking.flush_unknown();
     }
     Ok(Resumed { preamble, doubtful_bytes: if path.is_logged { 0 } else { greeting.resent_bytes as usize } })
+}
+
+/// Returns how to find the events after the index `delivered`, or `None` if there are none.
+fn event_replay(
+    shared: &SharedState,
+    values: &Values,
+    preamble: &Preamble,
+    delivered: u64,
+) -> Result<Option<EventReplay>, Exit> {
+    let settings = EventSettings::read(values, shared.defaults_to_redis_events.load(Relaxed));
+    if settings.version > delivered || (settings.is_enabled() && !preamble.covers_events) {
+        return Err(UNKNOWN_EVENTS);
+    }
+    let now = shared.time.sample().expiry_time(0);
+    Ok(settings.is_enabled().then(|| EventReplay { settings, store: Arc::clone(&values.store), now }))
 }
 
 /// Afterwards, this node has applied every entry that will ever hold a request of an earlier attachment.
@@ -128,11 +151,11 @@ fn join_delivery(client: &mut ConnectedClient, subscriptions: &Subscriptions, va
     {
         return Err(Exit::Detach);
     }
+    attachment.may_get_events = subscriptions.uses_feed();
     let drop_held = || pipeline.replies.with(|slots| slots.messages.drop_held());
     let index = attachment.cut_messages(pipeline, values.store.applied(), drop_held)?;
     let path = pipeline.node.message_path();
-    let gets_events = subscriptions.uses_feed() && are_events_enabled(values);
-    if gets_events || !path.is_logged || path.has_switched_after(attachment.cursor.delivered) {
+    if !path.is_logged || path.has_switched_after(attachment.cursor.delivered) {
         return Err(UNLOGGED_MESSAGES);
     }
     attachment.subscribed_at = Some(index);
@@ -251,6 +274,7 @@ impl Restorer<'_> {
                     .add(kind, &[name.into()], encode::format(state.version), self.start)
                     .map_err(|_| Exit::Detach)?;
             }
+            Record::CoversEvents => self.preamble.covers_events = true,
             Record::Watch { database, key, since } => self.watch(database, key, since)?,
             Record::Script(text) => {
                 let script = Arc::new(Script::new(text));

@@ -11,7 +11,7 @@ use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
 use crate::connection::proxy_input::ProxyInput;
 use crate::connection::receive::{Pause, make_room_for_request};
 use crate::dispatch::request::{Action, Request};
-use crate::forward::outcomes::Fate;
+use crate::forward::log_search::LoggedFate;
 use crate::keyspace::command::flags::PUBLISH;
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::proxied::preamble::Preamble;
@@ -268,11 +268,14 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         Ok(answered)
     }
 
-    fn answer_from_log(&mut self, request: &Request<'_>, fate: Option<Fate>) -> Result<(), Exit> {
+    fn answer_from_log(&mut self, request: &Request<'_>, fate: Option<LoggedFate>) -> Result<(), Exit> {
         let (attachment, pipeline) = self.client.attached();
         let _step = Step::begin();
-        let reply_bytes = if let Some(Fate::Replied { bytes, .. }) = &fate { bytes.len() } else { 0 };
-        cover(&pipeline.node, reply_bytes.max(request.memory()))?;
+        let reply_bytes = fate.as_ref().map_or(0, LoggedFate::pinned_bytes);
+        cover(&pipeline.node, (2 * reply_bytes).max(request.memory()))?;
+        let values = &pipeline.node.attached.get().ok_or(Exit::Detach)?.values;
+        let fate = fate.map(LoggedFate::load).transpose();
+        let fate = fate.inspect_err(|error| (values.on_damage)(error)).map_err(|_| Exit::Detach)?;
         let out = reply_from_log(request, fate, &pipeline.node.shared, pipeline.node.level())?;
         pipeline.replies.push([ReplySlot::Ready(Box::new(out))], |_| ());
         pipeline.wait_for_client()?;
@@ -303,7 +306,8 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         }
         let is_blocking = matches!(self.protocol.state().local, Some(LocalCommand::Block(_)));
         // An attempt that found nothing may have an entry too, which answers nothing.
-        let is_interim = |fate: &Fate| is_blocking && matches!(status_of(fate), Status::NotFound | Status::NotLeader);
+        let is_interim =
+            |fate: &LoggedFate| is_blocking && matches!(status_of(fate), Status::NotFound | Status::NotLeader);
         match fate.filter(|fate| !is_interim(fate)) {
             Some(fate) => self.finish_local_from_log(fate)?,
             None => {
@@ -314,7 +318,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         Ok(self.protocol.after_requests(self.client)?)
     }
 
-    fn finish_local_from_log(&mut self, fate: Fate) -> Result<(), Exit> {
+    fn finish_local_from_log(&mut self, fate: LoggedFate) -> Result<(), Exit> {
         let state = self.protocol.state();
         let has_succeeded = status_of(&fate) == Status::Ok;
         let action = match state.local.take() {
@@ -369,6 +373,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             let _step = Step::begin();
             cover(&pipeline.node, 4 * args.working_memory())?;
             self.preamble.note_subscriptions(&args, subscriptions, &mut attachment.preamble);
+            attachment.may_get_events = subscriptions.uses_feed();
             attachment.subscribed_at = pipeline.node.attached.get().map(|attached| attached.values.store.applied());
         }
         if !state.is_subscribed() {
@@ -422,11 +427,15 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
                 Some(_) => return Err(Exit::MALFORMED),
                 None => {}
             }
-            let (attachment, pipeline) = self.client.attached();
-            if attachment.is_checkpoint_due(false) {
+            if self.attachment().is_checkpoint_due(false) {
+                if self.attachment().may_get_events {
+                    // The preamble follows the settings of keyspace events.
+                    self.end_round()?;
+                }
+                let (attachment, pipeline) = self.client.attached();
                 attachment.send_checkpoint(pipeline, Demand::Nothing)?;
             }
-            if !input.bytes().is_empty() || attachment.answers_from_log() {
+            if !input.bytes().is_empty() || self.attachment().answers_from_log() {
                 self.frames.deadline(self.client, input)?;
             } else if !is_idle && began.elapsed() >= self.client.node().shared.limits.idle_time {
                 is_idle = true;
@@ -457,6 +466,6 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
 }
 
 /// A reply that was too long for the log belongs to a request that took effect.
-fn status_of(fate: &Fate) -> Status {
-    if let Fate::Replied { status, .. } = fate { Status::from_byte(*status) } else { Status::Ok }
+fn status_of(fate: &LoggedFate) -> Status {
+    fate.status().map_or(Status::Ok, Status::from_byte)
 }

@@ -329,7 +329,7 @@ impl Turn<'_, '_> {
 
     fn answer_from_log(&mut self, session: &mut Session, request: &Request<'_>) -> NextStage {
         let Surroundings { world, application, .. } = &mut self.around;
-        let fate = session.attachment.take_fate();
+        let fate = session.attachment.take_fate().map(|fate| fate.load().expect("the search has just read it"));
         world.counts.proxy_replies_from_log += u64::from(fate.is_some());
         world.counts.proxy_refusals_before_writes += u64::from(fate.is_none());
         let sent = &mut application.sent[session.round[0] as usize];
