@@ -258,7 +258,7 @@ fn a_recovered_reply_that_is_not_fetched_stops_no_other_client() {
     let (cluster, tap, proxy) =
         start(Cluster::new(1).with_flags(&["--memory", "256MiB", "--retain-log-bytes", "256MiB"]));
     let mut other = cluster.nodes[0].redis();
-    // Four of these items exhaust the share for recovered replies.
+    // Copies of these items would exhaust the share for recovered replies.
     let item = "x".repeat(3 << 20);
     let mut stalled = Vec::new();
     for _ in 0..4 {
@@ -273,7 +273,6 @@ fn a_recovered_reply_that_is_not_fetched_stops_no_other_client() {
     }
     assert_eq!(other.wire("INCR n"), ":1");
     assert_eq!(tap.lose_reply(&mut proxy.redis(), "INCR n").next_wire(), ":2");
-    // A long reply waits until the leader has closed a stalled attachment.
     let value = &item[..100_000];
     run_all(&mut other, &format!("SET k {value}"));
     assert!(tap.lose_reply(&mut proxy.redis(), "GETDEL k").next_wire().ends_with(value));

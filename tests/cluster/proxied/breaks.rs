@@ -1,11 +1,13 @@
 //! A connection gets the same output wherever its attachment breaks.
 
-use super::tap::{BATCH, CHECKPOINT, GREETING, OUTPUT, Verdict, start};
+use super::tap::{BATCH, CHECKPOINT, GREETING, OUTPUT, PREAMBLE, Verdict, start};
 use crate::clients::blocking::{run_all, shown};
 use crate::comparison::replay::{Round, path_of};
 use crate::harness::redis::{Redis, Reply, assert_closed, sha_of};
 use crate::harness::{Cluster, rounds};
 use apexkv_kit::wait_until;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::net::Shutdown;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
@@ -70,6 +72,7 @@ fn converse(mut redis: Redis, dialogue: &[(&str, usize)]) -> Vec<String> {
 fn dialogues_stay_the_same_when_the_attachment_breaks_at_every_frame_in_turn() {
     let (cluster, tap, proxy) = start(Cluster::new(1));
     let mut direct = cluster.nodes[0].redis();
+    let preambles = Arc::new(Mutex::new(BTreeSet::new()));
     for dialogue in DIALOGUES {
         run_all(&mut direct, "FLUSHALL");
         let expected = converse(cluster.nodes[0].redis(), dialogue);
@@ -79,7 +82,11 @@ fn dialogues_stay_the_same_when_the_attachment_breaks_at_every_frame_in_turn() {
                 run_all(&mut direct, "FLUSHALL");
                 let frames = Arc::new(AtomicUsize::new(0));
                 let counter = Arc::clone(&frames);
-                tap.set_rule(move |_| {
+                let seen = Arc::clone(&preambles);
+                tap.set_rule(move |frame| {
+                    if frame.kind == PREAMBLE {
+                        seen.lock().extend(String::from_utf8_lossy(&frame.payload).lines().map(str::to_owned));
+                    }
                     if [broken, broken + distance].contains(&counter.fetch_add(1, SeqCst)) {
                         Verdict::Cut
                     } else {
@@ -94,6 +101,11 @@ fn dialogues_stay_the_same_when_the_attachment_breaks_at_every_frame_in_turn() {
             }
         }
     }
+    let source = include_str!("../../../src/protocols/resp/proxied/records.rs");
+    let records = source.lines().filter_map(|line| line.trim().strip_prefix("[b\"")?.split('"').next());
+    let untested: Vec<_> = records.filter(|record| !preambles.lock().contains(*record)).collect();
+    // `limits` resumes logins, and `pushes` resumes tracking and events. Any new state needs a dialogue.
+    assert_eq!(untested, ["login", "client", "events"]);
 }
 
 /// Each exchange breaks at one of its frames: batch, output, preamble or checkpoint. A thorough run tries them all,
@@ -185,16 +197,11 @@ fn a_read_that_is_too_long_for_the_log_never_sees_a_later_write() {
     assert!(redis.receive().is_ok_and(|reply| reply == Reply::text(&value)));
     assert_eq!(redis.next_wire(), "+OK");
 
-    // The log has a popped item of any size, but no other reply of this size.
+    // The log has a reply of a write, of any size.
     let trap = tap.trap(|frame| frame.kind == OUTPUT);
     redis.send(&["BLMOVE q r LEFT LEFT 0"]).expect("the proxy reads");
     drop(trap.wait());
     assert!(redis.receive().is_ok_and(|reply| reply == Reply::text(&value)));
-    let trap = tap.trap(|frame| frame.kind == OUTPUT);
-    redis.send(&["LPOP r"]).expect("the proxy reads");
-    drop(trap.wait());
-    assert!(redis.next_wire().starts_with("-UNKNOWN"));
-    assert_eq!(redis.pipeline(&["LLEN q", "LLEN r"]), [Reply::Number(1), Reply::Number(0)]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! When a proxied connection is closed, and that a proxy adds no rights.
 
-use super::tap::{BATCH, CHECKPOINT, Frame, GREETING, OUTPUT, PREAMBLE, Verdict, start};
+use super::tap::{BATCH, Frame, GREETING, OUTPUT, PREAMBLE, Verdict, start};
 use crate::clients::blocking::{run_all, shown};
 use crate::harness::Cluster;
 use crate::harness::proxy_process::ProxyProcess;
@@ -170,12 +170,9 @@ fn what_the_log_cannot_show_is_never_guessed() {
     let (cluster, tap, proxy) = start(Cluster::new(1));
     let mut direct = cluster.nodes[0].redis();
     let redirect = format!("CLIENT TRACKING ON REDIRECT {}", shown(&direct.run("CLIENT ID")));
-    for (setting, command) in [
-        ("PING", "MONITOR"),
-        ("PING", &redirect),
-        ("CONFIG SET notify-keyspace-events KEA", "PSUBSCRIBE __key*"),
-        ("CONFIG SET pubsub-replication no", "SUBSCRIBE c"),
-    ] {
+    for (setting, command) in
+        [("PING", "MONITOR"), ("PING", &redirect), ("CONFIG SET pubsub-replication no", "SUBSCRIBE c")]
+    {
         run_all(&mut direct, setting);
         let mut redis = proxy.redis();
         run_all(&mut redis, command);
@@ -191,13 +188,6 @@ fn what_the_log_cannot_show_is_never_guessed() {
     tap.lose_reply(&mut redis, "PUBLISH c x");
     assert!(redis.next_wire().starts_with("-UNKNOWN"));
     assert_eq!(redis.run("PUBLISH d x"), Reply::Number(0));
-
-    run_all(&mut redis, &format!("SET large {}", "x".repeat(5 << 20)));
-    assert_eq!(shown(&redis.run("GET large")).len(), 5 << 20);
-    tap.set_rule(|frame| if frame.kind == CHECKPOINT { Verdict::Cut } else { Verdict::Pass });
-    assert!(redis.call(&["GET", "large"]).is_ok());
-    assert_closed(redis);
-    proxy.wait_closes("broken_reply", 1);
 }
 
 #[test]

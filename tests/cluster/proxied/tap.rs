@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
@@ -90,6 +91,19 @@ fn close(sockets: [&TcpStream; 2]) {
 impl Tap {
     pub(super) fn set_rule(&self, rule: impl FnMut(&mut Frame) -> Verdict + Send + 'static) {
         *self.0.lock() = Some(Box::new(rule));
+    }
+
+    /// Calls `run` with the number of a frame that breaks its attachment, until a run has had no such frame.
+    pub(super) fn cut_each_frame_in_turn(&self, mut run: impl FnMut(usize)) {
+        for broken in 0.. {
+            let frames = Arc::new(AtomicUsize::new(0));
+            let counter = Arc::clone(&frames);
+            self.set_rule(move |_| if counter.fetch_add(1, SeqCst) == broken { Verdict::Cut } else { Verdict::Pass });
+            run(broken);
+            if frames.load(SeqCst) <= broken {
+                return self.set_rule(|_| Verdict::Pass);
+            }
+        }
     }
 
     /// Holds the next frame that `is_wanted`.
