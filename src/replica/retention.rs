@@ -202,6 +202,11 @@ impl MemberLog {
         now < self.progress_at + RESTART_MS + loading_ms
     }
 
+    /// Whether it has been silent for longer than a restart and its whole transfer have taken together.
+    pub(super) fn is_overdue(&self, refill: Refill, now: u64) -> bool {
+        now >= self.progress_at + RESTART_MS + self.progress_at.saturating_sub(refill.offered_at)
+    }
+
     /// Returns the transfer that the member reports, unless a leader should give up waiting for it.
     pub(super) fn live_transfer(&self, is_commit_overdue: bool, now: u64) -> Option<TransferReport> {
         self.transfer.filter(|transfer| {

@@ -145,6 +145,10 @@ impl<C: Clone> Replica<C> {
         if next < self.log.first() || self.preparing.is_disk_full() || self.is_out_of_room() {
             return None;
         }
+        // A member that has died while it loaded its snapshot must not keep producers out.
+        if !is_sending && member.is_overdue(refill, self.now) && self.refuses_producers_for_garbage() {
+            return None;
+        }
         let least_bytes = self.refill_bytes(refill);
         // A program that embeds the replica reports no progress of its transfers.
         let is_alive = member.is_advancing(refill, self.now) || (is_sending && !refill.has_begun);

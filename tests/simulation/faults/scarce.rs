@@ -27,7 +27,11 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u6
         // A node restarts to install a snapshot.
         wait_for(world, "does not restart", |world| running.iter().all(|node| world.members[*node].process.is_some()));
         // The survivors must be able to hold the data.
-        running.sort_by_key(|node| (world.members[*node].running().store.applied(), world.members[*node].disk_bytes));
+        running.sort_by_key(|node| {
+            let process = world.members[*node].running();
+            let holds_own_data = process.replica().space_report().is_none_or(|report| report.slack >= 0);
+            (holds_own_data, process.store.applied(), world.members[*node].disk_bytes)
+        });
     }
     let (dead, survivors) = running.split_at(spare);
     for node in dead {
