@@ -96,8 +96,8 @@ help-all:
 	@echo '  redis-tests        run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo '  queue-tests        run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                     downloads them with npm and pip, and from conda-forge'
-	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy: ten minutes;'
-	@echo '                     needs haproxy, and downloads the rest; ARGS=--help lists more parts'
+	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy and of the proxy,'
+	@echo '                     and cut workers off: fifteen minutes; needs haproxy, and downloads the rest; ARGS=--help lists more parts'
 	@echo '  ray-test           run the control service of Ray through the proxy, and kill each node; downloads Ray with pip'
 	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
 	@echo '  move-test          move Redis and etcd in and back, with faults and under BullMQ, Sidekiq and kube-apiserver; needs etcd and Sidekiq'
@@ -499,7 +499,7 @@ move-test: $(if $(NEW),,build) bullmq
 
 restart-test: $(if $(NEW),,build)
 	@$(if $(filter redis-restarts redis-kills,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \
-	--server $(or $(NEW),$(BIN))/apexkv --scratch-in $(SCRATCH) --part restarts $(ARGS)
+	--server $(or $(NEW),$(BIN))/apexkv --scratch-in $(SCRATCH) --part restarts proxy-stops cut-off $(ARGS)
 
 .PHONY: ray-test
 ray-test: $(if $(NEW),,build)

@@ -55,7 +55,7 @@ def follow_page(terminal: Terminal) -> None:
     point("the user jobs opens the status page", page)
     point("Prometheus scrapes three nodes and the proxy", eventually(lambda: metric(terminal, "up") == ["1"] * 4))
     listeners = {line.split()[3] for line in must("ip netns exec app ss -Hlnt").splitlines()}
-    public = {address for address in listeners if not address.startswith("127.") and not address.endswith(":22")}
+    public = {address for address in listeners if not address.startswith(("127.", "[::1]:")) and not address.endswith(":22")}
     point("the application's machine opens no port to the network", not public, " ".join(public))
 
 
@@ -129,6 +129,16 @@ def restart_without_certs(app: Server) -> None:
     point("the archive follows again", eventually(lambda: last_archived_job() >= last_job))
 
 
+def upgrade_beside_needrestart(terminal: Terminal) -> None:
+    """Unattended upgrades on Ubuntu run needrestart in this automatic mode."""
+    processes = "systemctl show --property MainPID apexkv-proxy apexkv-archive"
+    before = terminal.run(processes).text
+    assert terminal.run("DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends needrestart && dpkg -i apexkv.deb")
+    report = terminal.run("DEBIAN_FRONTEND=noninteractive needrestart -r a 2>&1").text
+    point("needrestart finds the outdated proxy", "apexkv-proxy" in report, report)
+    point("needrestart restarts no service of the package", terminal.run(processes).text == before)
+
+
 def main() -> None:
     template, logs, package = map(Path, sys.argv[1:])
     prepare_host()
@@ -147,6 +157,7 @@ def main() -> None:
         fail_each_node(terminal, home, nodes)
         end_example(terminal, home)
         compare_archive(terminal)
+        upgrade_beside_needrestart(terminal)
         restart_without_certs(app)
     finally:
         for server in [app, *nodes]:

@@ -10,7 +10,7 @@ import shutil
 import socket
 import ssl
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum, auto
 from pathlib import Path
 
@@ -108,10 +108,10 @@ class Deployment(ApexKV):
         self.scratch.wait_for("HAProxy", lambda: socket.create_connection((HOST, port))).close()
         return process
 
-    def start_proxy(self, port: int) -> Process:
+    def start_proxy(self, port: int, environment: Mapping[str, str] | None = None) -> Process:
         tls = ["--tls-dir", str(self.certs)] if self.uses_tls else []
         endpoints = ",".join(f"{HOST}:{node_port}" for node_port in self.ports)
-        process = self.scratch.start([self.server, "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}", *tls])
+        process = self.scratch.start([self.server, "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}", *tls], environment)
         self.scratch.wait_for("the proxy", lambda: socket.create_connection((HOST, port))).close()
         return process
 

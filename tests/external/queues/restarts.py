@@ -146,6 +146,24 @@ def behind_proxy(scratch: Scratch, names: Sequence[str], options: Namespace, kil
     return is_unharmed and not any(harms_of(app, is_stuck=False) for app in workload.applications)
 
 
+def behind_restarting_proxy(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool:
+    """The libraries see their connections end, so they may log errors. A call that has failed must have had no effect."""
+    cluster = Deployment(scratch, options.server, Access.TLS_AND_LOGIN)
+    port = scratch.port()
+    proxy = cluster.start_proxy(port, {"APEXKV_STOP_TIME": "0s"})
+    workload = Workload(scratch, names, options.rate, cluster.client_environment(port, is_proxy=True))
+    chance = random.Random(options.seed)
+    for restart in range(options.restarts):
+        progress(f"restart {restart + 1} of {options.restarts}")
+        proxy.stop()
+        proxy.start()
+        workload.flow(PAUSE_SECONDS + chance.random())
+    stuck = workload.wait_for_progress(RECOVERY_SECONDS)
+    workload.finish(options.patience)
+    report(f"ApexKV, {options.restarts} restarts of its proxy", workload, stuck)
+    return not stuck and not any(app.tally().lost or app.tally().repeated for app in workload.applications)
+
+
 def on_redis(scratch: Scratch, names: Sequence[str], options: Namespace, kills: bool = False) -> bool:
     redis = RedisWithSentinel(scratch)
     workload = Workload(scratch, names, options.rate, through_sentinels(redis.sentinel_ports))

@@ -1,7 +1,7 @@
 """Runs unmodified job queues, counters, a subscriber and kube-apiserver on scratch servers that fail.
 
 Start it with `make queue-tests`, which puts tests/bench into PYTHONPATH. It exits with 1 if a part's demand is not met.
-The first seven parts are the default, and `make restart-test` runs the part restarts:
+The first seven parts are the default, and `make restart-test` runs the parts restarts, proxy-stops and cut-off:
 
   failover        at a surviving voter, while leaders are killed, frozen and cut off. Demands no error, nothing lost or
                   repeated, and no exit of a worker
@@ -21,6 +21,9 @@ The first seven parts are the default, and `make restart-test` runs the part res
   soak            for an hour, while one node is killed twice a minute. Demands the same as failover, and that the
                   memory, disk, threads and descriptors of the other nodes stay flat
   proxy-soak      like soak, with a proxy for each library. The proxies must not grow either
+  cut-off         behind the proxy, and on Redis, while idle workers lose their network for 40 s. Demands that no job is
+                  lost. It needs root, nftables and iproute2
+  proxy-stops     with TLS and a login, while the proxy itself restarts. Demands that no job is lost or repeated
   restarts        behind HAProxy, while all nodes restart in turn. Demands the same as failover, except for the limits
                   of libraries that docs/without-proxy.md lists
   restarts-tls    like restarts, with TLS and a login
@@ -44,12 +47,13 @@ from functools import partial
 from pathlib import Path
 
 from backlog import CASES, UPGRADES, on_ext4
+from cut_off import cut_off
 from deployment import Access
 from full import DELETIONS, QUEUES, when_full
 from outage import through_outages
 from parts import at_learner, at_voter, compare_speed, with_redelivery
 from processes import Failure, Scratch, output
-from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, behind_proxy, on_redis
+from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, behind_proxy, behind_restarting_proxy, on_redis
 from rounds import count, folder, positive
 from servers import FAULTS
 from soak import soak
@@ -64,6 +68,7 @@ class Part:
     programs: Sequence[str]
 
 
+CUT_OFF_NEEDS = "run as root, and install iproute2, nftables and redis-server"
 COMMON = [*JOB_QUEUES, "subscriber", "redis-py", "ioredis"]
 REDIS_CLIENTS = [*JOB_QUEUES, *COUNTERS, *SUBSCRIBERS]
 PARTS = {
@@ -80,6 +85,8 @@ PARTS = {
     "stalls": Part(compare_stalls, [*COMMON, "phpredis", "sidekiq-1s", "sidekiq-3s"]),
     "soak": Part(soak, [*JOB_QUEUES, "subscriber"]),
     "proxy-soak": Part(partial(soak, is_proxied=True), [*JOB_QUEUES, "subscriber"]),
+    "cut-off": Part(cut_off, ["cut-off"]),
+    "proxy-stops": Part(behind_restarting_proxy, [*JOB_QUEUES, *COUNTERS]),
     "restarts": Part(behind_haproxy, [*REDIS_CLIENTS, "grpc"]),
     "restarts-tls": Part(partial(behind_haproxy, access=Access.TLS_AND_LOGIN), [*REDIS_CLIENTS, "grpc"]),
     "kills": Part(partial(behind_haproxy, kills=True), [*REDIS_CLIENTS, "grpc"]),
@@ -107,11 +114,11 @@ def parse_flags() -> argparse.Namespace:
     add("--scratch-in", type=Path, default="target", help="directory for the data and the logs, on a real disk")
     add("--keep", action="store_true", help="keep them after a success too")
     add("--part", nargs="+", type=current_name, choices=PARTS, default=list(PARTS)[:7], help="the parts to run")
-    cases = [*PROGRAMS, *DELETIONS, "batches", "kept", *UPGRADES, "speed"]
+    cases = [*PROGRAMS, *DELETIONS, "batches", "kept", *UPGRADES, "speed", "cut-off"]
     add("--only", nargs="+", choices=cases, help="what to run in them, instead of all")
     add("--changes", type=count, default=100, help="changes of leader in the parts failover and learner")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
-    add("--restarts", type=count, default=30, help="restarts or kills in the last seven parts")
+    add("--restarts", type=count, default=30, help="restarts or kills in the last eight parts")
     add("--period", type=positive, default=0, help="seconds for each of them, so that these parts last equally long")
     add("--minutes", type=count, default=60, help="the duration of a soak")
     add("--seed", type=int, default=random.randrange(10**6), help="for the timing of the faults")
@@ -134,6 +141,7 @@ def is_installed(name: str, options: argparse.Namespace) -> bool:
     sidekiq = (["ruby", "-e", "require 'sidekiq'"], "install Sidekiq 6; on Debian 12, ruby-sidekiq")
     probes = {
         **dict.fromkeys(["sidekiq", "sidekiq-deferred", "sidekiq-1s", "sidekiq-3s", "batches"], sidekiq),
+        "cut-off": (["unshare", "--net", "sh", "-c", "ip link && nft list tables && redis-server --version"], CUT_OFF_NEEDS),
         "rq": ([sys.executable, "-c", "import rq"], "install rq for QUEUE_PYTHON"),
         "phpredis": (["php", "--ri", "redis"], "install phpredis; on Debian, php-cli and php-redis"),
         "kubernetes": ([options.kube_apiserver, "--version"], "install micromamba, or set KUBE_APISERVER"),
