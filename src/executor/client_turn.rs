@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-/// A batch ends when its records have this many bytes: the log takes or refuses all of them together.
+/// A batch ends when its records have this many bytes: they enter the log together.
 const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
 /// A batch ends when its replies have this many bytes.
 const BATCH_REPLY_BYTES_MAX: u64 = 4 << 20;

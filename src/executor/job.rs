@@ -155,7 +155,7 @@ impl<J> ScheduledJob<J> {
     }
 }
 
-/// How a job runs next. A full disk or index refuses a whole batch, but still accepts reads and removals.
+/// How a job runs next. A full disk or index refuses a whole group, but still accepts reads and removals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Retry {
     Together,

@@ -306,7 +306,7 @@ impl<J: Job> Scheduler<J> {
         let mut entries =
             BatchEntries { term: start.term, timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
         let mut groups = into_groups(ran, &cells);
-        // The Raft thread admits a batch as a whole, and no write may follow the entry that turns `read-only` on.
+        // The Raft thread checks a batch before it applies any of it, and no write may follow the entry that turns `read-only` on.
         let last = cells.find(READ_ONLY).and_then(|cell| groups.remove(&cells.group(cell)));
         let mut failed = Vec::new();
         for GroupDraft { commands, mut footprint } in groups.into_values().chain(last) {

@@ -916,7 +916,11 @@ impl KeyspaceView for Overlay<'_, '_> {
     }
 
     fn last_key(&self, prefix: &[u8]) -> Result<Option<Box<[u8]>>, Stop> {
-        Ok(self.base.source.store().and_then(|store| last_key(store, prefix)))
+        let database_of = |key: &[u8]| split_database(key).map(|(database, _)| database);
+        let database = database_of(prefix).unwrap_or(0);
+        let in_batch = self.cells.all.iter().filter(|cell| cell.state.entry.is_some()).map(|cell| &*cell.key);
+        let last_in_batch = in_batch.filter(|key| database_of(key) == Some(database)).max().map(Box::from);
+        Ok(self.base.source.store().and_then(|store| last_key(store, prefix)).max(last_in_batch))
     }
 
     fn count(&mut self, database: u8) -> Result<u64, Stop> {

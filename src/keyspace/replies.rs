@@ -5,6 +5,7 @@ use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX, has_roo
 use crate::service::replies::fields::split_fields;
 use crate::service::replies::format::{pin_fields, reply_too_long, unreadable};
 use crate::service::replies::reply::{PackedList, Reply, StoredShape, StoredValue};
+use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::streamed::PINNED_BYTES_MIN;
 
 impl Txn<'_> {
@@ -34,7 +35,12 @@ impl Txn<'_> {
             return true;
         }
         let is_needed = self.is_proxied && self.view.has_effects();
-        is_needed && has_room_for_value(bytes) && self.meter().is_ok_and(|meter| meter.can_afford(bytes))
+        // A copy takes memory until it is sent. Twice the size leaves room for the reply's own structure.
+        let may_wait = |client: &ReplyQueue| self.shared.excess_memory(client.output_share()).check(2 * bytes).is_ok();
+        is_needed
+            && has_room_for_value(bytes)
+            && self.client.is_some_and(may_wait)
+            && self.meter().is_ok_and(|meter| meter.can_afford(bytes))
     }
 
     fn copy(&mut self, stored: &StoredValue<'_>, shape: StoredShape) -> CommandResult<'static> {

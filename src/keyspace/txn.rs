@@ -718,7 +718,7 @@ impl<'t> Txn<'t> {
         self.view.count_after(&self.stored_key(prefix)?, &self.stored_key(after)?)
     }
 
-    /// Returns the greatest stored name, which is empty if there is none. Like [`Txn::count_after`], it is not validated.
+    /// Returns the greatest name, which is empty if there is none. The result is not validated.
     pub(crate) fn last_name(&self) -> Result<Box<[u8]>, Stop> {
         self.require(Need::ReadAll(&[]))?;
         let prefix = self.stored_key(&[])?;

@@ -338,7 +338,11 @@ impl Protocol for Resp {
             _ if args.len() > LEVEL_2_ARGUMENTS_MAX && !Feature::LargeEntries.is_available_at(context.level) => {
                 Err(Stop::Abort(TOO_MANY_ARGUMENTS.into()))
             }
-            Some(command) => self.call(command, args, context),
+            Some(command) => {
+                // The command may publish.
+                self.state.receives_at_sync = None;
+                self.call(command, args, context)
+            }
             None => match session::find(&args[0], self.state.sentinel.is_some()) {
                 Some(row) if row.name == "quit" => return Decoded::Last(self.state.format(), Reply::OK, bytes),
                 Some(row) => self.answer(row, &args, context),

@@ -27,8 +27,6 @@ use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history::{Change, Compacted, History};
 use crate::storage::index::messages::MessageEntry;
 use crate::storage::index::store::Store;
-use std::cell::LazyCell;
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -239,11 +237,9 @@ impl EventReplay {
         if let Some(list) = list.filter(|_| self.settings.has_redis_names) {
             return emitter.emit_list(index, list);
         }
-        // The TTL of a key that a client has deleted may have passed by now.
-        let ended_key = |op| if let Op::Plain(Operation::End { key, .. }) = op { Some(key) } else { None };
-        let ended = LazyCell::new(|| ops().filter_map(ended_key).collect::<BTreeSet<_>>());
-        emitter.visit_changes(index, |change| {
-            emitter.derive(change, |life| self.now.has_passed(life) && ended.contains(change.key()));
-        })
+        // The TTL of a key that a client has deleted may have passed by now. So only an entry in the form of the leader's
+        // own removals counts as an expiry, and an overdue key that a command has removed gets `del`.
+        let is_expiry = ops().count() == 1 && matches!(ops().next(), Some(Op::Plain(Operation::End { .. })));
+        emitter.visit_changes(index, |change| emitter.derive(change, |life| is_expiry && self.now.has_passed(life)))
     }
 }

@@ -3,7 +3,7 @@
 use super::link::{Backoff, Link, poll_entry, receive_into, sleep};
 use super::resumable::{Close, Resumable};
 use super::shared::{Application, Proxy};
-use super::view::{Drain, NodeAddress, Progress, Route, SILENCE_MAX, Target};
+use super::view::{ClusterView, Drain, NodeAddress, Progress, Route, SILENCE_MAX, Target};
 use crate::connection::attachment::frames::{HEADER_BYTES, PAYLOAD_BYTES_MAX, read_frame};
 use crate::net::sockets::{NonBlocking, WithDeadline, describe};
 use crate::protocols::resp::NO_SLOT;
@@ -288,7 +288,8 @@ impl ProxiedConnection<'_> {
         }
         let Some(link) = self.link.as_mut().filter(|_| has_frames) else { return Ok(()) };
         let received = link.receive();
-        if self.state.is_new() && link.received.bytes().starts_with(NO_SLOT) {
+        let is_refused = self.state.is_new() && link.received.bytes().starts_with(NO_SLOT);
+        if is_refused && self.proxy.look(ClusterView::has_direct_leader) {
             // Ignore errors: the application may have disconnected.
             let _ = self.deliver(NO_SLOT);
             return Err(Close::Leader(FULL_LEADER.to_owned()));

@@ -3,7 +3,7 @@
 
 use super::link::Link;
 use super::shared::Proxy;
-use super::view::{Route, SILENCE_MAX, Target};
+use super::view::{ClusterView, Route, SILENCE_MAX, Target};
 use crate::net::sockets::describe;
 use crate::raft::NodeId;
 use parking_lot::{Condvar, Mutex};
@@ -86,7 +86,6 @@ fn dial_leader(proxy: &Proxy, route: Route, has_failed: bool) -> Option<Failure>
     };
     let problem =
         format!("new connections do not reach the leader at {}: {}; {remedy}", address.name, describe(&error));
-    // Through a load balancer, the next dial may reach another node.
-    let is_direct = proxy.look(|view| view.members.values().any(|own| *own == address.name));
+    let is_direct = proxy.look(ClusterView::has_direct_leader);
     Some(Failure { route, problem, is_lasting: has_failed && is_rejected && is_direct })
 }

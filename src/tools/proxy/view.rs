@@ -103,6 +103,11 @@ impl ClusterView {
         matches!(self.route.target, Target::Leader(_) | Target::Plain(_))
     }
 
+    /// Whether the leader is reached at its own address. Through a load balancer, the next dial may reach another node.
+    pub(crate) fn has_direct_leader(&self) -> bool {
+        matches!(&self.route.target, Target::Leader(address) if self.members.values().any(|own| *own == address.name))
+    }
+
     /// Whether a node without a status link may be the leader.
     pub(crate) fn is_searching(&self) -> bool {
         !matches!(self.route.target, Target::Leader(_)) || self.latest_term > self.route.term

@@ -55,15 +55,17 @@ fn a_flush_in_steps_frees_each_lock_once_and_ends_beside_a_producer() {
         let locks = ["a", "m05000-lock", "n"];
         run_all(&mut flusher, &locks.map(|lock| format!("SET {lock} held")).join("; "));
         let mut grants = [0; 3];
+        let flush = &format!("HSET zzz f v; {flush}");
         let mut jobs = 0;
         during(&mut flusher, flush, || {
             for (lock, grants) in locks.iter().zip(&mut grants) {
                 *grants += usize::from(other.run(&format!("SET {lock} next NX")) == Reply::ok());
             }
             jobs += 1;
-            run_all(&mut other, &format!("SET z{jobs:09} job"));
+            run_all(&mut other, &format!("SET zzz{jobs:09} job"));
         });
         assert_eq!(grants, [1; 3]);
         assert_eq!(other.run("KEYS m?????"), Reply::List(Vec::new()));
+        assert_eq!(other.wire("EXISTS zzz"), ":0");
     }
 }

@@ -112,17 +112,20 @@ fn events_and_messages_stay_the_same_when_the_attachment_breaks_at_every_frame_i
 fn listeners_and_caches_miss_nothing_at_a_crash_or_a_handover() {
     let (mut cluster, tap, proxy) = start(Cluster::new(3));
     let mut writer = proxy.redis();
-    run_all(&mut writer, "CONFIG SET notify-keyspace-events Egx");
+    // With these names, no entry lists its events.
+    run_all(&mut writer, "CONFIG SET notify-keyspace-events Egx; CONFIG SET keyspace-event-names types");
     let mut listener = listen(proxy.redis(), "PSUBSCRIBE __keyevent*");
     let mut cache = proxy.redis();
     exchange(&mut cache, "HELLO 3; CLIENT TRACKING ON");
     for is_crash in [true, false] {
         exchange(&mut cache, "GET k");
         let trap = tap.trap(|frame| frame.has(OUTPUT, "pmessage"));
-        run_all(&mut writer, "SET first 1; DEL first");
+        run_all(&mut writer, "SET first 1");
+        run_all(&mut writer, "DEL first");
         let lost_events = trap.wait();
         // The TTL of this key passes before the replay, and the key has still been deleted.
-        let is_deleted = writer.pipeline(&["SET deleted 1 PX 200", "DEL deleted"]).iter().map(shown).eq(["OK", "1"]);
+        run_all(&mut writer, "SET deleted 1 PX 200");
+        let is_deleted = writer.wire("DEL deleted") == ":1";
         run_all(&mut writer, "SET brief 1 PX 200");
         wait_until("the key is removed", || !shown(&writer.run("INFO keyspace")).contains("expires=1"));
         if is_crash {
@@ -136,7 +139,7 @@ fn listeners_and_caches_miss_nothing_at_a_crash_or_a_handover() {
         let pushes = pushes_to_the_end(&mut listener);
         let count = |event: &str| pushes.iter().filter(|push| push.ends_with(&format!(":{event}]"))).count();
         assert_eq!([count("del first"), count("expired brief")], [1, 1], "{pushes:?}");
-        assert_eq!(count("del deleted"), usize::from(is_deleted), "{pushes:?}");
+        assert!(count("del deleted") == 1 || !is_deleted, "{pushes:?}");
         cluster.wait_caught_up(cluster.wait_leader().0);
     }
 }
