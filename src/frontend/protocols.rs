@@ -6,6 +6,7 @@ use crate::connection::protocol::Protocol;
 use crate::dispatch::field_sweep;
 use crate::error::Result;
 use crate::forward::inbound::DecodeBatch;
+use crate::net::connection_limit::NO_SLOT;
 use crate::net::tls::HANDSHAKE_BYTE;
 use crate::protocols::etcd;
 use crate::protocols::native::{self, Native};
@@ -82,7 +83,7 @@ pub(super) fn refusal(listener: Listener, head: &[u8], connections_max: usize) -
         );
         etcd::refusal(head, &text)
     } else if resp::begins_redis(first) {
-        Some(resp::NO_SLOT.to_vec())
+        Some(NO_SLOT.to_vec())
     } else {
         native::refusal(head, connections_max)
     }

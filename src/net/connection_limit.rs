@@ -7,6 +7,8 @@ use std::time::Duration;
 /// Slots reserved for loopback clients, so that an operator can always connect. At most half of a port's slots are
 /// reserved.
 const LOCAL_SLOTS: usize = 8;
+/// The error for a Redis connection over the limit of a node or a proxy.
+pub(crate) const NO_SLOT: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// The connection limit of a port.
 #[derive(Debug)]

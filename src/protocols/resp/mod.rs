@@ -96,8 +96,6 @@ pub(crate) use forwarded::decode as decode_forwarded;
 pub(crate) use parse::begins_redis;
 pub(crate) use state::RespOptions;
 
-/// The error for a connection over the connection limit.
-pub(crate) const NO_SLOT: &[u8] = b"-ERR max number of clients reached\r\n";
 /// The last reply to an HTTP request. Closing the connection keeps web pages from writing keys.
 const TO_BROWSERS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     This port is for clients of ApexKV. The status page is on the admin port: port + 1000, usually 10001.\n";

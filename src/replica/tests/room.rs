@@ -104,7 +104,7 @@ fn a_cache_of_short_values_evicts_as_much_as_its_large_batches_add() {
     let eviction_rules = Some(Arc::new(EvictionRules { settings: Vec::new(), prefixes: Vec::new() }));
     alone.replica.set_surroundings(Surroundings { eviction_rules, ..Surroundings::default() });
     // Other data shortens the test.
-    for number in 0..16 {
+    for number in 0..11 {
         assert!(alone.takes(record(&[Operation::Set { key: &[number], value: &[7; 900_000] }.into()])));
     }
     for entry in 0..14 {

@@ -180,11 +180,14 @@ impl Channels {
     ) {
         let mut delivered = self.delivering.lock();
         let path = LazyCell::new(|| MessagePath::by_setting(values));
+        let feed = |term, message: ChannelMessage<'_>| {
+            self.publish(term, message);
+        };
         let mut delivery = Delivery::default();
         for entry in entries {
             if events.has_work() {
                 delivery.flush();
-                events.publish(entry.index, Some(entry).filter(|entry| entry.has_events), self, values);
+                events.publish(entry.index, Some(entry).filter(|entry| entry.has_events), &feed, values);
             }
             if !entry.has_messages {
                 continue;
@@ -199,7 +202,7 @@ impl Channels {
             }
         }
         delivery.flush();
-        events.publish(last, None, self, values);
+        events.publish(last, None, &feed, values);
         *delivered = Delivered { index: last, events_term: events.term_at(last) };
     }
 

@@ -16,8 +16,8 @@
 //! when it died are *replayed* to the listeners behind a proxy. Other listeners are closed.
 
 use crate::service::limits::CHANNEL_BYTES_MAX;
+use crate::service::pubsub::delivery::ChannelMessage;
 use crate::service::pubsub::keyspace::{EventSettings, KEYEVENT, KEYSPACE, channel};
-use crate::service::pubsub::{ChannelMessage, Channels};
 use crate::service::replies::values::Values;
 use crate::storage::files::event_list::{EventClass, KeyEvent, events_in};
 use crate::storage::files::expiry_field::ExpiryTime;
@@ -32,6 +32,8 @@ use std::sync::Arc;
 
 /// The events of at most so many entries are published together. Messages and invalidations wait for them.
 const TURN_ENTRIES: u64 = 1_024;
+/// A new leader's time may begin so far behind the time by which its predecessor has removed keys.
+const CLOCK_LAG_MS: u64 = 10_000;
 
 /// Turns changes and lists into messages.
 struct Emitter<'a> {
@@ -113,6 +115,9 @@ pub(crate) struct Leadership {
     pub(crate) time: ExpiryTime,
 }
 
+/// Sends a message to all subscribers, for the leader of a term.
+type Feed<'a> = &'a dyn Fn(u64, ChannelMessage<'_>);
+
 /// Publishes the events of this node's latest term as the leader.
 #[derive(Default)]
 pub(crate) struct EventPublisher {
@@ -171,20 +176,20 @@ impl EventPublisher {
     }
 
     /// Publishes the events up to the entry `last`. `listed` is that entry, if it has a list.
-    pub(super) fn publish(&mut self, last: u64, listed: Option<&MessageEntry>, channels: &Channels, values: &Values) {
+    pub(super) fn publish(&mut self, last: u64, listed: Option<&MessageEntry>, feed: Feed<'_>, values: &Values) {
         let last = last.min(self.leadership.applied);
         if self.newest_settings.version < last {
-            self.derive_through(self.newest_settings.version, channels, values);
+            self.derive_through(self.newest_settings.version, feed, values);
             self.settings = self.newest_settings;
         }
         let is_due = |entry: &&MessageEntry| entry.index == last && entry.index > self.position;
         let Some(entry) = listed.filter(is_due).filter(|_| self.settings.has_redis_names) else {
-            return self.derive_through(last, channels, values);
+            return self.derive_through(last, feed, values);
         };
-        self.derive_through(last - 1, channels, values);
+        self.derive_through(last - 1, feed, values);
         self.position = last;
         match entry.event_list() {
-            Ok(list) => self.with_emitter(channels, values, |emitter| {
+            Ok(list) => self.with_emitter(feed, values, |emitter| {
                 if emitter.emit_list(last, &list).is_err() {
                     warn_of_loss();
                 }
@@ -193,17 +198,15 @@ impl EventPublisher {
         }
     }
 
-    fn with_emitter(&self, channels: &Channels, values: &Values, emit: impl FnOnce(Emitter<'_>)) {
-        let send = |message: ChannelMessage<'_>| {
-            channels.publish(self.leadership.term, message);
-        };
+    fn with_emitter(&self, feed: Feed<'_>, values: &Values, emit: impl FnOnce(Emitter<'_>)) {
+        let send = |message: ChannelMessage<'_>| feed(self.leadership.term, message);
         emit(Emitter { settings: self.settings, history: values.store.history(), send: &send });
     }
 
-    fn derive_through(&mut self, last: u64, channels: &Channels, values: &Values) {
+    fn derive_through(&mut self, last: u64, feed: Feed<'_>, values: &Values) {
         let mut done = self.position;
         self.position = done.max(last);
-        self.with_emitter(channels, values, |emitter| {
+        self.with_emitter(feed, values, |emitter| {
             while done < last && self.settings.is_enabled() {
                 let read = emitter.history.read(done + 1, last, |change| {
                     emitter.derive(change, |life| self.leadership.time.has_passed(life));
@@ -240,6 +243,7 @@ impl EventReplay {
         // The TTL of a key that a client has deleted may have passed by now. So only an entry in the form of the leader's
         // own removals counts as an expiry, and an overdue key that a command has removed gets `del`.
         let is_expiry = ops().count() == 1 && matches!(ops().next(), Some(Op::Plain(Operation::End { .. })));
-        emitter.visit_changes(index, |change| emitter.derive(change, |life| is_expiry && self.now.has_passed(life)))
+        let latest = ExpiryTime { leader: self.now.leader + CLOCK_LAG_MS, real: self.now.real + CLOCK_LAG_MS };
+        emitter.visit_changes(index, |change| emitter.derive(change, |life| is_expiry && latest.has_passed(life)))
     }
 }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `resumable`, `connection` | the state of one connection; its thread |
 //! | `view`, `status_links` | who leads; the threads that find out |
-//! | `reach` | whether new connections reach the nodes |
+//! | `reach`, `leader_check` | whether new connections reach the nodes; the thread that dials the leader |
 //! | `link`, `byte_queue` | sockets to nodes; buffers |
 //! | `shared`, `admin` | the state of the process; health checks and metrics |
 
@@ -14,6 +14,7 @@ mod byte_queue;
 mod connection;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
+mod leader_check;
 mod link;
 mod reach;
 pub(crate) mod resumable;
@@ -26,7 +27,7 @@ use self::view::Drain;
 use crate::admin::http;
 use crate::error::{Error, Result};
 use crate::net::accept::{self, Acceptor};
-use crate::protocols::resp::NO_SLOT;
+use crate::net::connection_limit::NO_SLOT;
 use crate::raft::NodeId;
 use crate::runtime::notices::Notices;
 use crate::runtime::threads::{CONNECTION_STACK, spawn, spawn_with_stack};
@@ -62,9 +63,11 @@ pub(super) struct ProxyArguments {
     /// Directory with ca.pem; turns on TLS to the nodes. No other file is read
     #[arg(long, value_name = "DIR", env = "APEXKV_TLS_DIR")]
     tls_dir: Option<PathBuf>,
-    /// Address for applications, without TLS. `localhost` is 127.0.0.1, and also ::1 if that is free
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:6379")]
-    listen: String,
+    /// Address for applications, without TLS. By default, and for `localhost`, also ::1 if that is free
+    ///
+    /// [default: 127.0.0.1:6379]
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Option<String>,
     /// Address for /livez, /readyz and /metrics, without TLS or a login [default: none]
     #[arg(long, value_name = "HOST:PORT")]
     listen_admin: Option<String>,
@@ -75,7 +78,7 @@ pub(super) struct ProxyArguments {
     #[arg(long, value_name = "SIZE", value_parser = input::binary_size, default_value = "256MiB")]
     memory: u64,
     /// How long to serve after SIGTERM, so that applications can stop first. Closing the rest takes up to 4s more
-    #[arg(long, value_name = "DURATION", value_parser = input::duration, default_value = "25s", env = "APEXKV_STOP_TIME")]
+    #[arg(long, value_name = "DURATION", value_parser = stop_time, default_value = "25s", env = "APEXKV_STOP_TIME")]
     stop_time: Duration,
     /// Format of log messages
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", env = "APEXKV_LOG_FORMAT")]
@@ -86,6 +89,10 @@ fn endpoint(text: &str) -> std::result::Result<String, String> {
     let address = input::address(text)?;
     check_endpoint(&address)?;
     Ok(address)
+}
+
+fn stop_time(text: &str) -> std::result::Result<Duration, String> {
+    input::duration(text).map_err(|error| format!("{error}; write a duration such as 25s or 5m"))
 }
 
 /// Serves until a signal stops the process.
@@ -100,7 +107,7 @@ pub(super) fn run(arguments: &ProxyArguments) -> Result<()> {
 }
 
 fn start(arguments: &ProxyArguments) -> Result<(Arc<Proxy>, Acceptor)> {
-    let listeners = listen("--listen", &arguments.listen, arguments.insecure)?;
+    let listeners = listen("--listen", arguments.listen.as_deref().unwrap_or("localhost:6379"), arguments.insecure)?;
     let address = listeners[0].local_addr().map_err(Error::io("read the listening address"))?;
     let proxy = Arc::new(Proxy::new(Settings {
         name: format!("{}:{}", host_name(), address.port()),
@@ -122,7 +129,7 @@ fn start(arguments: &ProxyArguments) -> Result<(Arc<Proxy>, Acceptor)> {
         spawn("endpoint", move || status_links::follow_endpoint(&proxy, &endpoint))?;
     }
     let checking = Arc::clone(&proxy);
-    spawn("leader-check", move || reach::check_leader(&checking))?;
+    spawn("leader-check", move || leader_check::run(&checking))?;
     let accepting = Arc::clone(&proxy);
     let acceptor = Acceptor::start("proxy", &listeners, move |socket| admit(&accepting, socket))?;
     log_output::say("ready", &format!("the proxy listens on redis://{address}"));

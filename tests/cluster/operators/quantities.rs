@@ -255,6 +255,7 @@ const USES: &[(&str, &str, Until)] = &[
     ("apexkv-client read-leases on", "", Until::Exit(1)),
     ("apexkv-client export", "", Until::Exit(0)),
     ("apexkv-client backup", "--follow archive", Until::Output("is complete")),
+    ("apexkv proxy", "--listen 127.0.0.1:0", Until::Output("the leader of term")),
     ("apexkv timeline", "archive", Until::Exit(EXIT_USAGE)),
     ("apexkv export", "archive", Until::Exit(EXIT_USAGE)),
     ("apexkv restore", "archive", Until::Exit(EXIT_USAGE)),

@@ -5,6 +5,8 @@
 
 use crate::simulation::world::backlog::PRODUCER;
 use crate::simulation::world::follower_reads::READ_POINTS;
+use std::ops::Range;
+
 use apexkv::storage::files::expiry_field::mark_evictable;
 use std::collections::BTreeMap;
 
@@ -31,10 +33,11 @@ use crate::simulation::world::{ProcessEvent, SimEvent, World};
 #[derive(Clone, Copy, Debug)]
 enum PendingRequest {
     Write(usize),
-    /// A read that is pipelined before that write.
+    /// A read that is pipelined before a write. Its batch has the operations from `first` to before `end`.
     Lookup {
         read: usize,
-        write: usize,
+        first: usize,
+        end: usize,
     },
 }
 
@@ -228,6 +231,8 @@ impl World {
             }
         }
         let mut reads = Vec::new();
+        let first = self.oracle.operations.len();
+        let end = first + settled;
         for (key, action) in &actions[..settled] {
             let operation = self.invoke(*key, *action);
             let slot = self.next_slot(number, operation);
@@ -251,7 +256,7 @@ impl World {
             client.pending.insert(slot, PendingRequest::Write(operation));
             client
                 .pending
-                .extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, write: operation })));
+                .extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, first, end })));
         }
         self.add_barrier(number, &mut batch, &actions[settled..], scan);
         let slots = batch.requests.iter().map(Request::slot).chain(batch.barrier);
@@ -404,7 +409,7 @@ impl World {
                     self.clients[number].max_version = self.clients[number].max_version.max(version);
                 }
             }
-            PendingRequest::Lookup { read, write } => self.answer_lookup(node, read, write, &reply.outcome),
+            PendingRequest::Lookup { read, first, end } => self.answer_lookup(node, read, first..end, &reply.outcome),
         }
         self.read_if_ready(number);
     }
@@ -440,17 +445,20 @@ impl World {
         }
     }
 
-    fn answer_lookup(&mut self, node: usize, read: usize, write: usize, outcome: &Outcome) {
+    fn answer_lookup(&mut self, node: usize, read: usize, batch: Range<usize>, outcome: &Outcome) {
         let version = match outcome {
             Outcome::Found(located) => located.version,
             Outcome::NotFound => 0,
             Outcome::NotLeader { .. } | Outcome::Busy(_) | Outcome::Unknown(_) => return,
             other => panic!("a lookup is answered with {other:?}"),
         };
-        let entry = self.oracle.operations[write]
-            .entry
-            .unwrap_or_else(|| panic!("a lookup is answered before its write has an index"));
-        self.oracle.read(read, entry.index - 1, version);
+        // The read precedes the next write in the log. If all later writes were refused, it sees the applied state.
+        let index_of = |operation: usize| self.oracle.operations[operation].entry.map(|entry| entry.index);
+        let next_write = (read..batch.end).find_map(index_of);
+        let position = next_write.map_or_else(|| self.members[node].running().store.applied(), |index| index - 1);
+        let last_write = (batch.start..read).rev().find_map(index_of);
+        assert!(last_write <= Some(position), "a lookup at {position} misses the write {last_write:?} of its batch");
+        self.oracle.read(read, position, version);
         self.counts.reads += 1;
         if let Outcome::Found(located) = outcome {
             let delay = self.random.spread((1, 20 * MILLISECOND));
