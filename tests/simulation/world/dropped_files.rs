@@ -1,11 +1,12 @@
 //! A node makes room for a snapshot with the real decision, and often loses its power while it drops its files.
 
 use apexkv::peers::members::known_members::KnownMembers;
-use apexkv::peers::snapshot_room::{OwnFiles, RoomDecision, decide, has_whole_majority};
+use apexkv::peers::snapshot_room::{NoRoom, OwnFiles, RoomDecision, decide, has_whole_majority};
 use apexkv::peers::wire::snapshot_offer::Offer;
 use apexkv::raft::{EntryId, quorum};
 
 use crate::simulation::plan::{Death, MILLISECOND};
+use crate::simulation::world::backlog::BacklogMode;
 use crate::simulation::world::node::position_of;
 use crate::simulation::world::{SimEvent, World};
 
@@ -34,7 +35,22 @@ impl World {
             _ => None,
         };
         self.counts.snapshots_full += u64::from(member.running().no_room.is_some());
+        if let RoomDecision::Refuse(NoRoom::DiskTooSmall(missing)) = decision {
+            self.make_up_for_small_headroom(node, missing);
+        }
         decision
+    }
+
+    /// A snapshot needs two segments beside the reserve. If the operator has chosen a smaller headroom, a backlog may
+    /// take that space, and `docs/limits.md` asks for a larger disk.
+    fn make_up_for_small_headroom(&mut self, node: usize, missing: u64) {
+        let Some(headroom) = self.plan.scarcity.and_then(|plan| plan.headroom_bytes) else { return };
+        // The headers of the small simulated files take up to one more segment.
+        let is_due_to_headroom = headroom < 2 * self.plan.segment_bytes && missing <= 3 * self.plan.segment_bytes;
+        if self.backlog.mode == BacklogMode::Draining && is_due_to_headroom {
+            let member = &mut self.members[node];
+            member.resize_disk(member.disk_bytes.map(|bytes| bytes + missing));
+        }
     }
 
     /// Called when a replica has issued the job that drops its files for the snapshot up to `last`.
