@@ -48,8 +48,8 @@ use std::time::{Duration, Instant};
 
 /// How long connections wait for a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The longest time of each step of a drain. With the default `--stop-time`, both fit the 30 s of Kubernetes.
-const DRAIN_STEP: Duration = Duration::from_secs(2);
+/// The longest time of each step of a drain. With the default `--stop-time`, all three fit the 30 s of Kubernetes.
+const DRAIN_STEP: Duration = Duration::from_millis(1_500);
 const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(50);
 /// The descriptors that connections leave for status links and the admin port.
@@ -77,7 +77,7 @@ pub(super) struct ProxyArguments {
     /// Limit on the buffers of all connections. Above it, the largest connection is closed
     #[arg(long, value_name = "SIZE", value_parser = input::binary_size, default_value = "256MiB")]
     memory: u64,
-    /// How long to serve after SIGTERM, so that applications can stop first. Closing the rest takes up to 4s more
+    /// How long to serve after SIGTERM, so that applications can stop first. Closing the rest takes under 5s more
     #[arg(long, value_name = "DURATION", value_parser = stop_time, default_value = "25s", env = "APEXKV_STOP_TIME")]
     stop_time: Duration,
     /// Format of log messages
@@ -237,10 +237,7 @@ fn supervise(proxy: &Arc<Proxy>, acceptor: Acceptor, arguments: &ProxyArguments,
             drains_since = Some(now);
         }
         if let Some(since) = drains_since {
-            if let Some(acceptor) = acceptor.take() {
-                acceptor.stop();
-            }
-            let has_ended = advance_drain(proxy, now - since);
+            let has_ended = advance_drain(proxy, &mut acceptor, now - since);
             if has_ended {
                 return;
             }
@@ -260,15 +257,24 @@ fn supervise(proxy: &Arc<Proxy>, acceptor: Acceptor, arguments: &ProxyArguments,
 }
 
 /// Returns whether the drain has ended.
-fn advance_drain(proxy: &Proxy, elapsed: Duration) -> bool {
-    let drain = if elapsed < DRAIN_STEP { Drain::BetweenRequests } else { Drain::WithoutInput };
+fn advance_drain(proxy: &Proxy, acceptor: &mut Option<Acceptor>, elapsed: Duration) -> bool {
+    let drain = if elapsed < DRAIN_STEP && acceptor.is_some() && proxy.connections.count() > 0 {
+        Drain::WithoutPops
+    } else if elapsed < 2 * DRAIN_STEP {
+        Drain::BetweenRequests
+    } else {
+        Drain::WithoutInput
+    };
+    if let Some(acceptor) = acceptor.take_if(|_| drain != Drain::WithoutPops) {
+        acceptor.stop();
+    }
     proxy.update(|view| view.route.drain = drain);
     let left = proxy.connections.count();
-    let is_late = elapsed >= 2 * DRAIN_STEP;
+    let is_late = elapsed >= 3 * DRAIN_STEP;
     if is_late && left > 0 {
         log::warn!(target: "proxy_closed", "cut {left} connections, because their replies did not arrive in time");
     }
-    is_late || left == 0
+    is_late || (left == 0 && acceptor.is_none())
 }
 
 fn follow_new_members(proxy: &Arc<Proxy>, followers: &mut BTreeMap<NodeId, JoinHandle<()>>) {

@@ -253,14 +253,19 @@ impl Resumable {
         if self.is_streaming { Err(Close::BrokenReply) } else { Ok(()) }
     }
 
+    /// Whether a drain has cancelled the blocked command, which has taken nothing. The application goes on waiting.
+    fn is_parked(&self) -> bool {
+        self.has_cancelled && self.is_blocked && !self.may_have_run
+    }
+
     /// Fails once the connection can end without leaving a request in doubt. The caller must just have read the
     /// application's socket: libraries resend a whole pipeline, so its rest must not be waiting there.
     pub(crate) fn drain(&mut self, drain: Drain, out: &mut Vec<u8>) -> Result<(), Close> {
         if drain == Drain::WithoutInput {
             self.input.truncate(self.sent_to_any);
         }
-        let may_abandon_input = drain == Drain::WithoutInput || self.has_cancelled;
-        if self.input.is_empty() || (may_abandon_input && !self.may_have_run && self.is_paused) {
+        let has_not_run = drain == Drain::WithoutInput && !self.may_have_run && self.is_paused;
+        if drain != Drain::WithoutPops && (self.input.is_empty() || self.is_parked() || has_not_run) {
             return Err(Close::Drain);
         }
         let awaits_input = self.attachment.batch_bytes > 0 && self.attachment.sent == self.input.len();
@@ -293,7 +298,7 @@ impl Resumable {
             }
         }
         let end = self.input.len().min(sent + batch_bytes);
-        if end == sent {
+        if end == sent || self.is_parked() {
             return Ok(());
         }
         if !self.tried_terms.contains(&term) {

@@ -5,7 +5,7 @@ import re
 import time
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Callable, Iterator, Sequence, Set
 from dataclasses import dataclass
 
 from deployment import Access, Deployment
@@ -77,10 +77,18 @@ def verdict_of(app: Application, harms: Counter[str]) -> str:
     return "HARMED"
 
 
-def report(title: str, workload: Workload, stuck: Sequence[Application]) -> bool:
+def verdict_after_close(_: Application, harms: Counter[str]) -> str:
+    if harms["lost"] or harms["repeated"] or harms["stuck"]:
+        return "HARMED"
+    return "reconnects" if harms else "flawless"
+
+
+def report(
+    title: str, workload: Workload, stuck: Sequence[Application], judge: Callable[[Application, Counter[str]], str] = verdict_of
+) -> bool:
     """Returns whether all harm is known."""
     harms = {app: harms_of(app, app in stuck) for app in workload.applications}
-    verdicts = {app: verdict_of(app, harms[app]) for app in workload.applications}
+    verdicts = {app: judge(app, harms[app]) for app in workload.applications}
 
     def cells(applications: Sequence[Application]) -> list[str]:
         figures = [sum(app.tally().confirmed for app in applications)]
@@ -160,8 +168,7 @@ def behind_restarting_proxy(scratch: Scratch, names: Sequence[str], options: Nam
         workload.flow(PAUSE_SECONDS + chance.random())
     stuck = workload.wait_for_progress(RECOVERY_SECONDS)
     workload.finish(options.patience)
-    report(f"ApexKV, {options.restarts} restarts of its proxy", workload, stuck)
-    return not stuck and not any(app.tally().lost or app.tally().repeated for app in workload.applications)
+    return report(f"ApexKV, {options.restarts} restarts of its proxy", workload, stuck, verdict_after_close)
 
 
 def on_redis(scratch: Scratch, names: Sequence[str], options: Namespace, kills: bool = False) -> bool:
