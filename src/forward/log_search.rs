@@ -136,7 +136,8 @@ impl OpenQuery {
     }
 
     fn learn(&mut self, entry: &AppliedEntry<'_>, number: u64, origin: &[u8]) {
-        let (index, took_effect) = (entry.record.id.index, entry.took_effect);
+        let index = entry.record.id.index;
+        let took_effect = entry.took_effect;
         if self.query.floor.is_none_or(|floor| index <= floor.max(self.position)) {
             return;
         }
