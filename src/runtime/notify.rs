@@ -6,7 +6,12 @@
 
 use crate::runtime::log_output::escaped;
 use parking_lot::Mutex;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use std::ffi::OsStr;
+use std::io::IoSlice;
+use std::mem::MaybeUninit;
+use std::net::TcpListener;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -34,14 +39,29 @@ pub fn latest() -> String {
     LATEST.lock().clone()
 }
 
+/// Asks the service manager to keep a listener open, and to pass it to the next process of the service.
+pub(crate) fn store_listener(listener: &TcpListener) {
+    send_with("FDSTORE=1\nFDNAME=listener", &[listener.as_fd()]);
+}
+
+/// Undoes [`store_listener`], also that of an earlier process.
+pub(crate) fn remove_listeners() {
+    send("FDSTOREREMOVE=1\nFDNAME=listener");
+}
+
 fn send(state: &str) {
+    send_with(state, &[]);
+}
+
+fn send_with(state: &str, descriptors: &[BorrowedFd<'_>]) {
     if let Some(name) = std::env::var_os("NOTIFY_SOCKET") {
         // Ignore errors: nothing depends on the notification.
-        let _ = send_to(&name, state);
+        let _ = send_to(&name, state, descriptors);
     }
 }
 
-fn send_to(name: &OsStr, state: &str) -> std::io::Result<()> {
+/// Passes at most one descriptor.
+fn send_to(name: &OsStr, state: &str, descriptors: &[BorrowedFd<'_>]) -> std::io::Result<()> {
     // A leading `@` denotes the abstract namespace.
     let address = match name.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name)?,
@@ -49,7 +69,13 @@ fn send_to(name: &OsStr, state: &str) -> std::io::Result<()> {
     };
     let socket = UnixDatagram::unbound()?;
     socket.set_nonblocking(true)?;
-    socket.send_to_addr(state.as_bytes(), &address)?;
+    socket.connect_addr(&address)?;
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    if !descriptors.is_empty() {
+        control.push(SendAncillaryMessage::ScmRights(descriptors));
+    }
+    sendmsg(&socket, &[IoSlice::new(state.as_bytes())], &mut control, SendFlags::empty())?;
     Ok(())
 }
 

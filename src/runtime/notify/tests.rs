@@ -11,7 +11,7 @@ fn a_state_reaches_sockets_with_a_path_and_with_an_abstract_name() {
         (format!("@{abstract_name}").into(), UnixDatagram::bind_addr(&address).expect("a new name")),
     ];
     for (name, socket) in sockets {
-        send_to(&name, "READY=1").expect("the socket is there");
+        send_to(&name, "READY=1", &[]).expect("the socket is there");
         let mut buffer = [0; 100];
         let length = socket.recv(&mut buffer).expect("a datagram has arrived");
         assert_eq!(&buffer[..length], b"READY=1");

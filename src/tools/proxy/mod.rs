@@ -6,6 +6,7 @@
 //! | `resumable`, `connection` | the state of one connection; its thread |
 //! | `view`, `status_links` | who leads; the threads that find out |
 //! | `reach`, `leader_check` | whether new connections reach the nodes; the thread that dials the leader |
+//! | `listeners` | the listening sockets, which outlast a restart |
 //! | `link`, `byte_queue` | sockets to nodes; buffers |
 //! | `shared`, `admin` | the state of the process; health checks and metrics |
 
@@ -16,17 +17,19 @@ mod connection;
 pub(crate) mod fuzzing;
 mod leader_check;
 mod link;
+mod listeners;
 mod reach;
 pub(crate) mod resumable;
 mod shared;
 mod status_links;
 pub(crate) mod view;
 
+use self::listeners::Inherited;
 use self::shared::{Application, Proxy, Settings};
 use self::view::Drain;
 use crate::admin::http;
 use crate::error::{Error, Result};
-use crate::net::accept::{self, Acceptor};
+use crate::net::accept::Acceptor;
 use crate::net::connection_limit::NO_SLOT;
 use crate::raft::NodeId;
 use crate::runtime::notices::Notices;
@@ -38,9 +41,9 @@ use apexkv_client::{check_endpoint, input};
 use rustix::process::{Resource, getrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::Write;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -107,7 +110,8 @@ pub(super) fn run(arguments: &ProxyArguments) -> Result<()> {
 }
 
 fn start(arguments: &ProxyArguments) -> Result<(Arc<Proxy>, Acceptor)> {
-    let listeners = listen("--listen", arguments.listen.as_deref().unwrap_or("localhost:6379"), arguments.insecure)?;
+    let name = arguments.listen.as_deref().unwrap_or("localhost:6379");
+    let listeners = listeners::listen("--listen", name, arguments.insecure, Inherited::take())?;
     let address = listeners[0].local_addr().map_err(Error::io("read the listening address"))?;
     let proxy = Arc::new(Proxy::new(Settings {
         name: format!("{}:{}", host_name(), address.port()),
@@ -120,9 +124,8 @@ fn start(arguments: &ProxyArguments) -> Result<(Arc<Proxy>, Acceptor)> {
     proxy.bell.ring()?;
     if let Some(admin_address) = &arguments.listen_admin {
         let proxy = Arc::clone(&proxy);
-        http::start(&listen("--listen-admin", admin_address, true)?, None, move |request, _| {
-            admin::respond(&proxy, &request.path)
-        })?;
+        let admin_listeners = listeners::listen("--listen-admin", admin_address, true, Inherited::default())?;
+        http::start(&admin_listeners, None, move |request, _| admin::respond(&proxy, &request.path))?;
     }
     for endpoint in arguments.endpoints.clone() {
         let proxy = Arc::clone(&proxy);
@@ -133,43 +136,11 @@ fn start(arguments: &ProxyArguments) -> Result<(Arc<Proxy>, Acceptor)> {
     let accepting = Arc::clone(&proxy);
     let acceptor = Acceptor::start("proxy", &listeners, move |socket| admit(&accepting, socket))?;
     log_output::say("ready", &format!("the proxy listens on redis://{address}"));
+    for listener in &listeners {
+        notify::store_listener(listener);
+    }
     notify::ready();
     Ok((proxy, acceptor))
-}
-
-/// Returns at least one listener.
-fn listen(flag: &str, name: &str, may_be_public: bool) -> Result<Vec<TcpListener>> {
-    let refusal = |problem: &str| Error::Config(format!("{flag} {name}: {problem}"));
-    if let Some(port) = name.strip_prefix("localhost:").and_then(|port| port.parse().ok()) {
-        return listen_on_loopback(port).map_err(|error| refusal(&format!("{error}; choose another port")));
-    }
-    let resolved = name.to_socket_addrs().map_err(|error| refusal(&format!("{error}; write HOST:PORT")))?;
-    let mut listeners = Vec::new();
-    for address in accept::all_families(resolved.collect::<BTreeSet<SocketAddr>>()) {
-        if !address.ip().is_loopback() && !may_be_public {
-            return Err(refusal(
-                "secrets would cross the network unencrypted; use 127.0.0.1, or add --insecure on a private network",
-            ));
-        }
-        match accept::listen(address) {
-            Ok(listener) => listeners.push(listener),
-            Err(Error::Io { source, .. }) if accept::is_foreign(&source) => {}
-            Err(error) => return Err(refusal(&format!("{error}; choose another port"))),
-        }
-    }
-    if listeners.is_empty() { Err(refusal("this machine does not have that address")) } else { Ok(listeners) }
-}
-
-/// Some libraries try only the first address of `localhost`, which may be either, whatever this process resolves.
-fn listen_on_loopback(port: u16) -> Result<Vec<TcpListener>> {
-    let first = accept::listen((Ipv4Addr::LOCALHOST, port).into())?;
-    let port = first.local_addr().map_err(Error::io("read the listening address"))?.port();
-    match accept::listen((Ipv6Addr::LOCALHOST, port).into()) {
-        Ok(second) => return Ok(vec![first, second]),
-        Err(Error::Io { source, .. }) if accept::is_foreign(&source) => {}
-        Err(error) => log::warn!(target: "settings", "{error}; applications must connect to 127.0.0.1"),
-    }
-    Ok(vec![first])
 }
 
 fn host_name() -> String {

@@ -3,10 +3,17 @@
 use super::tap::{BATCH, OUTPUT, Tap, Verdict, start_tapped};
 use crate::clients::blocking::run_all;
 use crate::harness::Cluster;
+use crate::harness::node::TIMEOUT;
 use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::{Redis, Reply, assert_closed};
 use apexkv_kit::wait_until;
+use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::Signal;
+use std::io::IoSliceMut;
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread;
@@ -117,4 +124,50 @@ fn a_blocked_pop_outlasts_an_outage_unless_another_cluster_follows() {
     cluster.start_all();
     assert_closed(second);
     proxy.wait_closes("leader", 1);
+}
+
+/// Returns the next message to the service manager that is about its store, with the descriptors.
+fn next_store_message(manager: &UnixDatagram) -> (String, Vec<OwnedFd>) {
+    loop {
+        let mut text = [0; 256];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut control = RecvAncillaryBuffer::new(&mut space);
+        let received = recvmsg(manager, &mut [IoSliceMut::new(&mut text)], &mut control, RecvFlags::CMSG_CLOEXEC);
+        let text = String::from_utf8_lossy(&text[..received.expect("the proxy notifies").bytes]).into_owned();
+        let mut descriptors = Vec::new();
+        for message in control.drain() {
+            if let RecvAncillaryMessage::ScmRights(passed) = message {
+                descriptors.extend(passed);
+            }
+        }
+        if text.starts_with("FDSTORE") {
+            return (text, descriptors);
+        }
+    }
+}
+
+#[test]
+fn a_connection_waits_while_the_service_manager_restarts_the_proxy() {
+    let (cluster, _tap) = start_tapped(Cluster::new(1));
+    let endpoint = cluster.nodes[0].advertised();
+    let path = cluster.scratch().join("notify");
+    let manager = UnixDatagram::bind(&path).expect("the path is new");
+    manager.set_read_timeout(Some(TIMEOUT)).expect("the socket is open");
+    let mut proxy = ProxyProcess::start(&cluster, endpoint, |command| command.env("NOTIFY_SOCKET", &path));
+    assert_eq!(next_store_message(&manager).0, "FDSTOREREMOVE=1\nFDNAME=listener");
+    let (message, mut stored) = next_store_message(&manager);
+    assert_eq!(message, "FDSTORE=1\nFDNAME=listener");
+    proxy.signal(Signal::TERM);
+    assert!(proxy.child.wait().is_ok_and(|status| status.success()));
+
+    let mut redis = proxy.redis();
+    redis.send(&["INCR n"]).expect("the connection is in the backlog");
+    let listener = stored.pop().expect("the message has the listener");
+    // The shell takes the proxy's first argument for the name of its script.
+    let script = format!("LISTEN_PID=$$ LISTEN_FDS=1 exec '{}' proxy \"$@\" 3<&0", env!("CARGO_BIN_EXE_apexkv"));
+    std::fs::write(cluster.scratch().join("proxy"), script).expect("the scratch directory is writable");
+    let _next = ProxyProcess::start_program(Path::new("/bin/sh"), &cluster, endpoint, |command| {
+        command.current_dir(cluster.scratch()).stdin(listener)
+    });
+    assert_eq!(redis.next_wire(), ":1");
 }

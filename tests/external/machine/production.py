@@ -139,6 +139,14 @@ def upgrade_beside_needrestart(terminal: Terminal) -> None:
     point("needrestart restarts no service of the package", terminal.run(processes).text == before)
 
 
+def restart_proxy(terminal: Terminal) -> None:
+    """A client connects as fast as it can, and counts the refusals."""
+    probe = "until [ -e restarted ]; do (: < /dev/tcp/127.0.0.1/6379) 2>> refusals || true; done"
+    assert terminal.run(f"touch refusals; {{ {probe}; }} & systemctl restart apexkv-proxy && touch restarted && wait $!")
+    refusals = terminal.run("cat refusals").text
+    point("a restart of the proxy refuses no connection", not refusals.strip(), refusals)
+
+
 def main() -> None:
     template, logs, package = map(Path, sys.argv[1:])
     prepare_host()
@@ -158,6 +166,7 @@ def main() -> None:
         end_example(terminal, home)
         compare_archive(terminal)
         upgrade_beside_needrestart(terminal)
+        restart_proxy(terminal)
         restart_without_certs(app)
     finally:
         for server in [app, *nodes]:

@@ -108,10 +108,15 @@ class Deployment(ApexKV):
         self.scratch.wait_for("HAProxy", lambda: socket.create_connection((HOST, port))).close()
         return process
 
-    def start_proxy(self, port: int, environment: Mapping[str, str] | None = None) -> Process:
+    def start_proxy(self, port: int, environment: Mapping[str, str] | None = None, listener: socket.socket | None = None) -> Process:
+        """Each process of the proxy inherits `listener`, as it does from systemd."""
         tls = ["--tls-dir", str(self.certs)] if self.uses_tls else []
         endpoints = ",".join(f"{HOST}:{node_port}" for node_port in self.ports)
-        process = self.scratch.start([self.server, "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}", *tls], environment)
+        command = [str(self.server), "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}", *tls]
+        if listener:
+            process = self.scratch.start(["sh", "-c", 'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&0', "sh", *command], environment, listener.fileno())
+        else:
+            process = self.scratch.start(command, environment)
         self.scratch.wait_for("the proxy", lambda: socket.create_connection((HOST, port))).close()
         return process
 

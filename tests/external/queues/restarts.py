@@ -1,6 +1,7 @@
 """The parts of run.py that restart or kill all nodes in turn, so that each client loses its own server."""
 
 import random
+import socket
 import re
 import time
 from argparse import Namespace
@@ -158,7 +159,8 @@ def behind_restarting_proxy(scratch: Scratch, names: Sequence[str], options: Nam
     """The libraries see their connections end, so they may log errors. A call that has failed must have had no effect."""
     cluster = Deployment(scratch, options.server, Access.TLS_AND_LOGIN)
     port = scratch.port()
-    proxy = cluster.start_proxy(port, {"APEXKV_STOP_TIME": "0s"})
+    listener = scratch.port_claims.enter_context(socket.create_server((HOST, port)))
+    proxy = cluster.start_proxy(port, {"APEXKV_STOP_TIME": "0s"}, listener)
     workload = Workload(scratch, names, options.rate, cluster.client_environment(port, is_proxy=True))
     chance = random.Random(options.seed)
     for restart in range(options.restarts):

@@ -1,5 +1,5 @@
 use super::*;
-use crate::connection::attachment::frames::HEADER_BYTES;
+use crate::connection::attachment::frames::{HEADER_BYTES, read_frame};
 
 const READY: Checkpoint<'static> = Checkpoint {
     consumed: 0,
@@ -75,6 +75,38 @@ fn a_dial_that_reaches_a_follower_does_not_drop_the_input_after_a_hang_up() {
     attach(&mut connection, 1);
     reach(&mut connection, READY);
     let mut out = Vec::new();
+    assert_eq!(connection.pass_input(9, &mut out), Ok(()));
+    assert!(out.ends_with(b"request"));
+}
+
+/// Returns a connection whose blocked pop a drain has cancelled, and which has attached again.
+fn with_cancelled_pop() -> Resumable {
+    let mut connection = with_request();
+    reach(&mut connection, Checkpoint { demand: Demand::Nothing, is_settled: false, has_advanced: true, ..READY });
+    let mut out = Vec::new();
+    assert_eq!(connection.drain(Drain::WithoutPops, &mut out), Ok(()));
+    assert_eq!(read_frame(&out), Ok(Some((FrameKind::HangUp, &[][..]))));
+    attach(&mut connection, 1);
+    connection
+}
+
+#[test]
+fn a_drain_parks_a_cancelled_pop_until_it_closes_the_connections() {
+    let mut connection = with_cancelled_pop();
+    reach(&mut connection, READY);
+    let mut out = Vec::new();
+    assert_eq!(connection.drain(Drain::WithoutPops, &mut out), Ok(()));
+    assert_eq!(connection.pass_input(9, &mut out), Ok(()));
+    assert!(out.is_empty());
+    assert_eq!(connection.drain(Drain::BetweenRequests, &mut out), Err(Close::Drain));
+}
+
+#[test]
+fn a_drain_resends_a_cancelled_pop_whose_reply_is_in_the_log() {
+    let mut connection = with_cancelled_pop();
+    reach(&mut connection, Checkpoint { is_settled: false, ..READY });
+    let mut out = Vec::new();
+    assert_eq!(connection.drain(Drain::BetweenRequests, &mut out), Ok(()));
     assert_eq!(connection.pass_input(9, &mut out), Ok(()));
     assert!(out.ends_with(b"request"));
 }
