@@ -60,6 +60,8 @@ pub(crate) fn configure() {
         // This holds the parts of a backup or an export, whose pages would otherwise be faulted in each time.
         const THRESHOLD_MAX: u64 = 4 << 20;
         const DEFAULT_ARENAS_PER_CPU: u64 = 8;
+        // After a burst, each arena keeps memory that no trim returns.
+        const ARENAS_MAX: u64 = 16;
         // Each arena keeps up to the threshold, and reserves address space in steps of 64 MiB. So the threshold rises
         // only if the memory would do for more arenas than the default.
         let arenas = memory::plan().arenas_max();
@@ -70,9 +72,7 @@ pub(crate) fn configure() {
                 (arenas / (DEFAULT_ARENAS_PER_CPU * cpus) * THRESHOLD_MIN).clamp(THRESHOLD_MIN, THRESHOLD_MAX);
             libc::mallopt(libc::M_MMAP_THRESHOLD, threshold as i32);
             libc::mallopt(libc::M_TRIM_THRESHOLD, threshold as i32);
-            if arenas < DEFAULT_ARENAS_PER_CPU * cpus {
-                libc::mallopt(libc::M_ARENA_MAX, arenas as i32);
-            }
+            libc::mallopt(libc::M_ARENA_MAX, arenas.min(DEFAULT_ARENAS_PER_CPU * cpus).min(ARENAS_MAX) as i32);
         }
     }
 }
