@@ -70,10 +70,11 @@ impl Transport {
     }
 
     fn send(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
-        let (taken, sent) = match self.tls.get() {
-            None => self.socket.send(bytes).map(|taken| (taken, taken))?,
-            Some(tls) => tls.lock().offer(bytes, &mut NonBlocking(&self.socket))?,
+        let send = |piece: &[u8]| match self.tls.get() {
+            None => Ok(self.socket.send(piece).map(|taken| (taken, taken))?),
+            Some(tls) => tls.lock().offer(piece, &mut NonBlocking(&self.socket)),
         };
+        let (taken, sent) = self.socket.send_queue.offer(self.socket.stream(), bytes, send)?;
         self.metrics.client_bytes_out.add(sent as u64);
         Ok((taken, sent > 0))
     }

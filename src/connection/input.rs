@@ -1,21 +1,22 @@
 //! The receive buffer of one connection. It grows only as bytes arrive, never by an announced length, and gives its
 //! memory back when the connection falls idle. Above [`FREE_BYTES`] it grows within the [`InputBudget`] of all
-//! connections.
+//! connections. In a crowd, it starts at its [`allowance`], and returns to that size whenever it is empty.
 
 use crate::connection::handle::Transport;
 use crate::connection::socket::ClientSocket;
 use crate::connection::tls::Decryptor;
 use crate::runtime::grants::account::{Grant, LASTING_SHORTAGE};
-use crate::runtime::memory::{self, Claim};
+use crate::runtime::memory::{self, Claim, allowance};
 use crate::service::budgets::input_budget::{FREE_BYTES, FrameId, InputBudget};
 use crate::service::replies::reply_queue::ReplySink;
+use apexkv_client::tls::session::RECORD_BYTES;
 use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-/// Buffer bytes that an idle connection keeps.
+/// Buffer bytes that an idle connection keeps, outside a crowd.
 pub(crate) const IDLE_BYTES: usize = 16 << 10;
 /// How far the buffer grows for pipelined small frames; a single larger frame may need more.
 const PIPELINE_BYTES: usize = 256 << 10;
@@ -24,6 +25,11 @@ const KEEP_BYTES: usize = 1 << 20;
 /// The unfilled part of a buffer holds a grant, so a large buffer grows in such steps.
 const GROWTH_MAX: usize = 4 << 20;
 const GRANT_RETRY: Duration = Duration::from_millis(100);
+
+/// Returns the size of a buffer that has no grant.
+pub(crate) fn idle_bytes() -> usize {
+    allowance::buffer(IDLE_BYTES)
+}
 
 /// A buffer of received bytes, of which a prefix has been consumed.
 pub(crate) struct ReceiveBuffer {
@@ -40,6 +46,8 @@ pub(crate) struct ReceiveBuffer {
     /// Set if the connection uses TLS.
     decryptor: Option<Decryptor>,
     receives: u64,
+    /// Whether the first frame has grown within the budget, and may have a large window.
+    is_uploading: bool,
 }
 
 impl ReceiveBuffer {
@@ -54,6 +62,7 @@ impl ReceiveBuffer {
             grant: None,
             decryptor: None,
             receives: 0,
+            is_uploading: false,
         }
     }
 
@@ -102,6 +111,17 @@ impl ReceiveBuffer {
         &self.bytes[self.used..]
     }
 
+    /// Whether a request has begun to arrive, if only within a large TLS record.
+    pub(super) fn has_partial_request(&self) -> bool {
+        !self.bytes().is_empty() || self.needs_room_for_record()
+    }
+
+    /// Whether the TLS session has taken in so much without plaintext that the rest of its record needs a grant.
+    fn needs_room_for_record(&self) -> bool {
+        let idle_bytes = idle_bytes();
+        idle_bytes < IDLE_BYTES && self.decryptor.as_ref().is_some_and(|decryptor| decryptor.pending >= idle_bytes / 2)
+    }
+
     /// Returns a number that changes whenever more input may have arrived.
     pub(crate) fn receives(&self) -> u64 {
         self.receives
@@ -116,6 +136,7 @@ impl ReceiveBuffer {
             return;
         }
         let is_needed_elsewhere = self.held > KEEP_BYTES
+            || self.bytes.capacity() > allowance::buffer(usize::MAX)
             || (self.held > 0 && self.budget.is_scarce())
             || self.grant.as_ref().is_some_and(|grant| grant.bytes() > 0)
             || memory::is_short();
@@ -130,7 +151,7 @@ impl ReceiveBuffer {
         if self.bytes().is_empty() {
             self.bytes.clear();
             self.used = 0;
-            self.bytes.reserve_exact(IDLE_BYTES);
+            self.bytes.reserve_exact(idle_bytes());
         }
         self.receives += 1;
         let received = match &mut self.decryptor {
@@ -163,7 +184,7 @@ impl ReceiveBuffer {
 
     /// Whether [`ReceiveBuffer::has_hung_up`] would consume input of the socket.
     pub(crate) fn may_read_ahead(&self) -> bool {
-        (self.decryptor.is_some() || self.transport.framing.get().is_some()) && self.bytes().len() < IDLE_BYTES
+        (self.decryptor.is_some() || self.transport.framing.get().is_some()) && self.bytes().len() < idle_bytes()
     }
 
     /// Whether the end of the TLS session, or a proxy's hang-up, has been received.
@@ -191,15 +212,20 @@ impl ReceiveBuffer {
             self.used = 0;
         }
         let received = self.bytes.len();
-        if !was_full && capacity - received >= IDLE_BYTES / 4 {
+        let idle_bytes = idle_bytes();
+        let needs_room_for_record = self.needs_room_for_record();
+        let room_min = if needs_room_for_record { RECORD_BYTES } else { idle_bytes / 4 };
+        if !was_full && capacity - received >= room_min {
             return true;
         }
+        let frame_bytes = if needs_room_for_record { frame_bytes.max(received + RECORD_BYTES) } else { frame_bytes };
         let needs_budget = |target: usize| target > capacity.max(FREE_BYTES);
         let doubled = 2 * if was_full { capacity } else { received };
-        let mut target = doubled.clamp(IDLE_BYTES, frame_bytes.max(PIPELINE_BYTES)).max(received + 1);
+        let least = received + if needs_room_for_record { RECORD_BYTES } else { 1 };
+        let mut target = doubled.clamp(idle_bytes, frame_bytes.max(PIPELINE_BYTES)).max(least);
         target = target.min(received + GROWTH_MAX);
         if memory::is_short() {
-            target = target.min(frame_bytes.max(received + 1).next_multiple_of(IDLE_BYTES));
+            target = target.min(frame_bytes.max(received + 1).next_multiple_of(idle_bytes));
         }
         if needs_budget(target) && !self.budget.try_grow(self.held, target) {
             // The budget is scarce: the buffer gets only what the frame needs, in its turn.
@@ -212,8 +238,12 @@ impl ReceiveBuffer {
             self.held = target;
             *self.transport.charged_budget.lock() = Some(Arc::clone(&self.budget));
         }
-        if target > capacity.max(IDLE_BYTES) && !self.take_grant(target - received, deadline) {
+        if target > capacity.max(idle_bytes) && !self.take_grant(target - received, deadline) {
             return false;
+        }
+        if needs_budget(target) {
+            self.is_uploading = true;
+            self.socket().note_upload(target);
         }
         self.bytes.try_reserve_exact(target.saturating_sub(received)).is_ok()
     }
@@ -244,6 +274,12 @@ impl ReceiveBuffer {
         self.queued_frame.is_some()
     }
 
+    /// Whether `bytes` more could arrive without waiting for memory, as far as the buffer can tell.
+    pub(crate) fn expects_room_for(&self, bytes: usize) -> bool {
+        let is_scarce = self.has_queued_for_memory() || self.budget.is_scarce() || memory::is_short();
+        !is_scarce || self.bytes.capacity() - self.bytes().len() >= bytes
+    }
+
     /// Whether the client may pause within its frame. Later frames wait for a frame that has queued.
     pub(super) fn may_pause(&self) -> bool {
         self.transport.may_pause() && !self.has_queued_for_memory() && !memory::is_short()
@@ -251,7 +287,7 @@ impl ReceiveBuffer {
 
     /// Whether the buffer holds more memory than an idle connection should.
     pub(crate) fn is_grown(&self) -> bool {
-        self.bytes.capacity() > IDLE_BYTES
+        self.bytes.capacity() > idle_bytes()
     }
 
     /// Frees a grown buffer, unless it holds unconsumed bytes.
@@ -266,6 +302,11 @@ impl ReceiveBuffer {
 
     fn free(&mut self) {
         self.bytes = Vec::new();
+        if let Some(decryptor) = &mut self.decryptor
+            && allowance::get().is_some()
+        {
+            decryptor.shrink();
+        }
         self.grant = None;
         self.used = 0;
         if self.held > 0 {
@@ -276,6 +317,9 @@ impl ReceiveBuffer {
     }
 
     fn end_frame(&mut self) {
+        if std::mem::take(&mut self.is_uploading) {
+            self.socket().note_upload(0);
+        }
         if let Some(frame) = self.queued_frame.take() {
             self.budget.complete(frame);
         }

@@ -304,7 +304,7 @@ impl ReceiveLoop<'_> {
             }
             let phase = self.client.node().shared.drain.phase();
             let idle_time = poll_interval.unwrap_or(self.client.node().shared.limits.idle_time);
-            let mut limit = if self.input.bytes().is_empty() {
+            let mut limit = if !self.input.has_partial_request() {
                 self.frame_clock = None;
                 // Wake up after a while, to free memory and to note that the client is idle.
                 (!self.is_idle).then_some(idle_time)

@@ -1,9 +1,12 @@
 //! A client's socket. All network I/O with clients goes through it. It has no buffer, and sends never block.
 
+use crate::net::receive_window::{BULK_BYTES, ReceiveWindow};
+use crate::net::send_queue::SendQueue;
 use crate::runtime::bell::BellListener;
-use crate::runtime::memory;
+use crate::runtime::memory::{self, allowance};
 use crate::service::replies::flusher::timespec;
 use crate::service::session::SocketAddresses;
+use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -20,6 +23,8 @@ use std::time::Duration;
 pub(crate) struct ClientSocket {
     stream: TcpStream,
     address: IpAddr,
+    window: Mutex<ReceiveWindow>,
+    pub(super) send_queue: SendQueue,
 }
 
 impl ClientSocket {
@@ -35,7 +40,8 @@ impl ClientSocket {
             let _ = SockRef::from(&stream).set_tcp_notsent_lowat(unsent_bytes);
         }
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-        Ok(ClientSocket { address: stream.peer_addr()?.ip(), stream })
+        let address = stream.peer_addr()?.ip();
+        Ok(ClientSocket { stream, address, window: Mutex::default(), send_queue: SendQueue::default() })
     }
 
     pub(crate) fn address(&self) -> IpAddr {
@@ -50,7 +56,18 @@ impl ClientSocket {
     /// Appends received bytes to `buffer`, within its capacity, and returns their number; 0 means end of stream. Blocks
     /// until a byte arrives, or fails with [`Errno::AGAIN`] at the receive timeout.
     pub(crate) fn receive(&self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
-        self.receive_with(buffer, RecvFlags::empty())
+        let received = self.receive_with(buffer, RecvFlags::empty())?;
+        if received >= BULK_BYTES {
+            self.window.lock().fit(&self.stream, allowance::get());
+        }
+        Ok(received)
+    }
+
+    /// See [`ReceiveWindow::note_upload`].
+    pub(crate) fn note_upload(&self, granted_bytes: usize) {
+        let mut window = self.window.lock();
+        window.note_upload(granted_bytes);
+        window.fit(&self.stream, allowance::get());
     }
 
     /// Like [`ClientSocket::receive`], but never blocks.

@@ -5,6 +5,7 @@ use crate::connection::handle::Connection;
 use crate::dispatch::node::NodeContext;
 use crate::net::sockets::WithDeadline;
 use crate::net::tls::{Alpn, Callers, HANDSHAKE_BYTE, Tls, names};
+use crate::runtime::memory::allowance;
 use crate::service::users::caller::{Caller, is_certifiable};
 use apexkv_client::tls::session::RECORD_BYTES;
 use parking_lot::Mutex;
@@ -50,7 +51,8 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
             connection.replies.with(|_| {
                 connection.transport.tls.get_or_init(|| Mutex::new(session));
             });
-            Opening::Encrypted(Decryptor { connection: Arc::clone(connection), received: Vec::new(), has_ended: false })
+            let connection = Arc::clone(connection);
+            Opening::Encrypted(Decryptor { connection, received: Vec::new(), pending: 0, has_ended: false })
         }
         Err(error) => {
             node.outlet.metrics.handshakes_failed.increment();
@@ -78,6 +80,8 @@ fn identify(caller: &Caller, certificate: Option<&CertificateDer<'_>>, tls: &Tls
 pub(crate) struct Decryptor {
     connection: Arc<Connection>,
     received: Vec<u8>,
+    /// The bytes that the session has taken in since its last plaintext.
+    pub(super) pending: usize,
     /// Whether the client has closed the TLS session.
     pub(super) has_ended: bool,
 }
@@ -91,12 +95,16 @@ impl Decryptor {
             return Ok(0);
         }
         self.received.clear();
-        self.received.reserve_exact(RECORD_BYTES);
+        // The room in a large buffer has a grant, which also covers this one.
+        let capacity = allowance::buffer(RECORD_BYTES).max((buffer.capacity() - buffer.len()).min(RECORD_BYTES));
+        self.received.shrink_to(capacity);
+        self.received.reserve_exact(capacity);
         // This blocks, so it must not hold the lock.
         if self.connection.socket().receive(&mut self.received)? == 0 {
             return Ok(0);
         }
         let count = self.decrypt(buffer)?;
+        self.pending = if count == 0 { self.pending + self.received.len() } else { 0 };
         if count == 0 && !self.has_ended { Err(Errno::INTR) } else { Ok(count) }
     }
 
@@ -124,5 +132,7 @@ impl Decryptor {
     /// Frees the memory of an idle connection.
     pub(super) fn shrink(&mut self) {
         self.received = Vec::new();
+        let Connection { transport, replies, .. } = &*self.connection;
+        replies.with(|_| transport.tls.get().expect("the connection keeps its session").lock().shrink());
     }
 }

@@ -16,9 +16,10 @@ use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
 use crate::runtime::grants::account::trim_heap;
 use crate::runtime::grants::audit;
-use crate::runtime::memory;
+use crate::runtime::memory::{self, allowance};
 use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
+use crate::service::budgets::message_holders::MessageHolder;
 use crate::service::replies::flusher::BlockedClient;
 use crossbeam_channel::Sender;
 use parking_lot::Mutex;
@@ -72,6 +73,7 @@ impl Port {
         let connection = self.connections.open(|id| Connection::new(id, socket, &self.host.node));
         metrics.connections_accepted.increment();
         metrics.connections_open.raise();
+        allowance::set_connections(self.connections.count());
         let thread_name = format!("client-{}", connection.replies.id());
         let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
             set_batch_policy();
@@ -86,6 +88,7 @@ impl Port {
                 }
             }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
+            allowance::set_connections(port.connections.count());
         });
         if let Err(error) = started {
             metrics.connections_open.lower();
@@ -123,13 +126,15 @@ impl Port {
             return true;
         }
         let open = self.connections.all();
-        // The full sockets of paused subscribers could keep out, for ever, the workers that would free memory.
+        // The full sockets of slow subscribers could keep out, for ever, the workers that would free memory.
+        let unread = |open: &Arc<Connection>| if lacks_memory { unread_messages(open) } else { 0 };
         let pause = |open: &Arc<Connection>| if lacks_memory { idle_subscriber(open, limits.idle_time) } else { None };
         let kept = kept_status_links(&open);
         let taken = |open: &Arc<Connection>| OccupiedSlot {
             number: open.replies.id(),
             address: open.socket().address(),
             idle: pause(open).or_else(|| open.idle(limits.idle_time)).filter(|_| !kept.contains(&open.replies.id())),
+            unread_bytes: unread(open),
         };
         match rules.decide(address, &open.iter().map(taken).collect::<Vec<_>>()) {
             SlotDecision::Admit => true,
@@ -141,7 +146,7 @@ impl Port {
                     if evicted.transport.caller.is_unauthenticated() {
                         evicted.replies.close();
                     } else if pause(evicted).is_some() {
-                        evicted.replies.evict(format_args!("the subscriber had paused, and memory was short"));
+                        evicted.replies.evict(format_args!("the subscriber was behind, and memory was short"));
                     } else {
                         evicted.stop_receiving();
                     }
@@ -174,6 +179,12 @@ fn kept_status_links(open: &[Arc<Connection>]) -> BTreeSet<u64> {
 fn idle_subscriber(connection: &Connection, idle_min: Duration) -> Option<Duration> {
     let pause = connection.replies.subscriber_pause()?;
     Some(if connection.replies.is_worker() { pause.min(idle_min) } else { pause })
+}
+
+/// Returns by how many bytes a subscriber is behind. A client that also pops items counts as keeping up.
+fn unread_messages(connection: &Connection) -> usize {
+    let is_behind = connection.replies.subscriber_pause().is_some() && !connection.replies.is_worker();
+    if is_behind { Arc::clone(&connection.replies).message_bytes() } else { 0 }
 }
 
 #[cfg(test)]

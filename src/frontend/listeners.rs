@@ -5,6 +5,7 @@ use crate::error::{Error, Result};
 use crate::frontend::accept::Port;
 use crate::frontend::protocols::Listener;
 use crate::net::accept::{Acceptor, listen};
+use crate::net::receive_window::start_small;
 use crossbeam_channel::Sender;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -36,6 +37,10 @@ impl Listeners {
     fn accept_from(&mut self, sockets: &[TcpListener]) -> Result<()> {
         let kind = self.kind;
         let name = if kind == Listener::Etcd { "etcd" } else { "client" };
+        for socket in sockets {
+            // Ignore errors: some sandboxes lack the options.
+            let _ = start_small(socket, self.port.host.node.shared.limits.connections_max.get());
+        }
         let port = Arc::clone(&self.port);
         let overflow = self.overflow.clone();
         self.acceptor = Some(Acceptor::start(name, sockets, move |stream| port.accept(kind, stream, &overflow))?);

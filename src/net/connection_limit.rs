@@ -27,6 +27,8 @@ pub(crate) struct OccupiedSlot {
     pub(crate) address: IpAddr,
     /// How long the connection has been idle; `None` if it is not.
     pub(crate) idle: Option<Duration>,
+    /// For a slow subscriber that must yield to a new connection: the bytes of its unread messages. Otherwise 0.
+    pub(crate) unread_bytes: usize,
 }
 
 /// Returns the address without the part that a machine can choose freely: the lower 64 bits of an IPv6 address.
@@ -60,7 +62,8 @@ impl SlotPolicy<'_> {
     }
 
     /// Decides about a new connection from `address`. When all slots are in use, the longest-idle connection is
-    /// evicted. A machine that already has half of the slots can evict only its own connections.
+    /// evicted, or else the subscriber that is furthest behind. A machine that already has half of the slots can evict
+    /// only its own connections.
     pub(crate) fn decide(&self, address: IpAddr, taken: &[OccupiedSlot]) -> SlotDecision {
         if self.has_plenty(taken.len()) {
             return SlotDecision::Admit;
@@ -82,7 +85,9 @@ impl SlotPolicy<'_> {
         };
         let idle =
             taken.iter().filter(is_evictable).filter(|other| other.idle.is_some_and(|idle| idle >= self.idle_min));
-        idle.max_by_key(|other| other.idle).map_or(SlotDecision::Refuse, |longest| SlotDecision::Evict(longest.number))
+        let behind = taken.iter().filter(is_evictable).filter(|other| other.unread_bytes > 0);
+        let evicted = idle.max_by_key(|other| other.idle).or_else(|| behind.max_by_key(|other| other.unread_bytes));
+        evicted.map_or(SlotDecision::Refuse, |evicted| SlotDecision::Evict(evicted.number))
     }
 }
 

@@ -21,6 +21,7 @@
 //! A node with under 4 GiB of memory splits its log into smaller segments. A node's log retains at most one entry
 //! for every 320 bytes of memory.
 
+pub(crate) mod allowance;
 pub(crate) mod limit;
 pub(crate) mod records;
 
@@ -210,8 +211,9 @@ pub(crate) fn socket_unsent_max() -> Option<u32> {
 
 /// Records how many sockets of clients accept no more bytes.
 pub(crate) fn set_full_sockets(count: usize) {
-    let bytes = count as u64 * (scaled(SOCKET_UNSENT_BYTES) + SOCKET_SEGMENT_BYTES);
-    SOCKET_BYTES.store(bytes, Relaxed);
+    let usual_bytes = scaled(SOCKET_UNSENT_BYTES) + SOCKET_SEGMENT_BYTES;
+    let each = allowance::buffer_in_crowd().map_or(usual_bytes, |bytes| usual_bytes.min(2 * bytes as u64));
+    SOCKET_BYTES.store(count as u64 * each, Relaxed);
 }
 
 /// Returns the kernel's memory for sockets. The cgroup's number is exact, but can be late or missing.
@@ -322,6 +324,12 @@ pub(crate) fn reply_buffer(usual_bytes: usize) -> usize {
 #[inline]
 pub(crate) fn exceeds_reply_buffer(bytes: usize, usual_bytes: usize) -> bool {
     bytes > SHORT_REPLY_BUFFER_BYTES && bytes > reply_buffer(usual_bytes)
+}
+
+/// Whether a connection must free so many `bytes` of replies that it has sent. It usually keeps `usual_bytes`.
+#[inline]
+pub(crate) fn must_free_replies(bytes: usize, usual_bytes: usize) -> bool {
+    bytes > allowance::BUFFER_BYTES_MIN && bytes > allowance::buffer(reply_buffer(usual_bytes))
 }
 
 /// Whether work that was admitted before a shortage has taken the process well beyond the claim of clients.

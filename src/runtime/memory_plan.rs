@@ -26,6 +26,7 @@
 //! | all requests and replies | 1/4, at most 1 GiB |
 //! | watches | 128 MiB, or less below 4 GiB |
 //! | unread messages | 128 MiB, or less below 4 GiB |
+//! | what all connections hold without a grant | half of the margin, at least 1/16 |
 
 use crate::runtime::threads::CONNECTION_STACK;
 
@@ -146,6 +147,12 @@ impl MemoryPlan {
     /// The last part of the memory, which new keys must leave free.
     pub(crate) fn margin(&self) -> u64 {
         (self.usable() / 8 + MARGIN_BASE).min(self.usable() / 4).min(MARGIN_MAX)
+    }
+
+    /// The pool of all connections' [allowances](crate::runtime::memory::allowance).
+    #[inline]
+    pub(crate) fn allowances(&self) -> usize {
+        usize::try_from((self.margin() / 2).max(self.usable() / 16)).unwrap_or(usize::MAX)
     }
 
     /// The bytes that each budget of clients keeps in any shortage, so that small requests go on.

@@ -79,6 +79,21 @@ impl TlsSession {
         }
     }
 
+    /// Frees the buffer that a large record has left behind, unless a part of the next record is in it.
+    pub fn shrink(&mut self) {
+        /// rustls shrinks its buffer before each read.
+        struct NoInput;
+
+        impl Read for NoInput {
+            fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+                Err(ErrorKind::WouldBlock.into())
+            }
+        }
+
+        // Ignore errors: the read always fails.
+        let _ = self.0.read_tls(&mut NoInput);
+    }
+
     /// Encrypts a prefix of `bytes` as one record, and returns the length of that prefix. All earlier records must have
     /// been sent.
     pub fn seal(&mut self, bytes: &[u8]) -> io::Result<usize> {

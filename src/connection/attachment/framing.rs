@@ -1,8 +1,9 @@
 //! An attachment as all threads see it. It wraps the replies in frames, and keeps short output until the next
 //! checkpoint, so that both share a system call.
 
-use crate::connection::attachment::frames::FrameKind;
+use crate::connection::attachment::frames::{FrameKind, HEADER_BYTES};
 use crate::dispatch::node::NodeContext;
+use crate::runtime::memory::allowance;
 use crate::runtime::wake::Wake;
 use crate::service::cluster::drain::DrainPhase;
 use parking_lot::Mutex;
@@ -10,7 +11,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 
-/// So much output is sent without waiting for a checkpoint.
+/// So much output is sent without waiting for a checkpoint, or less in a crowd.
 const CHUNK_BYTES: usize = 32 << 10;
 const CLOSED_BY_NODE: &str = "CLIENT KILL has named the connection, or the leader has dropped its replies or messages";
 
@@ -47,7 +48,7 @@ impl UnsentFrames {
         self.sent += taken;
         if self.sent == self.due {
             self.bytes.drain(..self.due);
-            self.bytes.shrink_to(2 * CHUNK_BYTES);
+            self.bytes.shrink_to(allowance::buffer(2 * CHUNK_BYTES));
             self.sent = 0;
             self.due = 0;
         }
@@ -98,11 +99,13 @@ impl Framing {
             has_sent = output.flush(send)?;
         }
         let mut taken = 0;
+        let chunk_bytes = allowance::buffer(CHUNK_BYTES);
         while taken < bytes.len() && output.due == 0 {
-            let chunk = &bytes[taken..bytes.len().min(taken + CHUNK_BYTES)];
+            let room = chunk_bytes.saturating_sub(output.bytes.len() + HEADER_BYTES).max(1);
+            let chunk = &bytes[taken..bytes.len().min(taken + room)];
             FrameKind::Output.put(chunk, &mut output.bytes);
             taken += chunk.len();
-            if output.bytes.len() >= CHUNK_BYTES {
+            if output.bytes.len() >= chunk_bytes {
                 output.due = output.bytes.len();
                 has_sent |= output.flush(send)?;
             }

@@ -13,6 +13,7 @@ fn taken(groups: &[(usize, &str, i64)]) -> Vec<OccupiedSlot> {
         number: number as u64,
         address: address.parse().expect("an address"),
         idle: u64::try_from(idle).ok().map(Duration::from_secs),
+        unread_bytes: 0,
     };
     all.enumerate().map(connection).collect()
 }
@@ -69,4 +70,16 @@ fn a_port_with_a_single_slot_serves_every_address() {
     let rules = SlotPolicy { slots: 1, idle_min: Duration::from_secs(10), members: &[] };
     assert_eq!(rules.decide(A.parse().expect("an address"), &[]), Admit);
     assert_eq!(rules.decide(A.parse().expect("an address"), &taken(&[(1, LOCAL, 10)])), Evict(0));
+}
+
+#[test]
+fn the_subscriber_that_is_furthest_behind_yields_unless_a_connection_is_idle() {
+    let policy = SlotPolicy { slots: 100, idle_min: Duration::from_secs(10), members: &[] };
+    let newcomer = B.parse().expect("an address");
+    let mut taken = taken(&[(100, A, -1)]);
+    taken[3].unread_bytes = 1_000;
+    taken[7].unread_bytes = 2_000;
+    assert_eq!(policy.decide(newcomer, &taken), Evict(7));
+    taken[9].idle = Some(policy.idle_min);
+    assert_eq!(policy.decide(newcomer, &taken), Evict(9));
 }

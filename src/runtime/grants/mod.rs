@@ -11,7 +11,8 @@
 //! Apply and elections never ask. A request is refused only before it has an effect: at its timeout, or when it does
 //! not fit even alone.
 //!
-//! Memory that stays in use after a grant has ended is measured, and the shares of `service/budgets` bound it.
+//! Memory that stays in use after a grant has ended is measured, and the shares of `service/budgets` bound it. Without
+//! a grant, a connection holds only its [allowance](crate::runtime::memory::allowance).
 //!
 //! A request is refused at its timeout, or within two seconds if it does not fit even alone.
 

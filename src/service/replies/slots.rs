@@ -3,7 +3,7 @@
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::{Busy, Outcome};
-use crate::runtime::memory::exceeds_reply_buffer;
+use crate::runtime::memory::must_free_replies;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::{self, KeyPrefix, SlowClient, SlowRequestKind};
@@ -446,11 +446,17 @@ impl ReplySlots {
             self.sent = 0;
             self.sends_first = false;
             bytes.clear();
-            if exceeds_reply_buffer(bytes.capacity(), KEEP_BYTES) {
+            if must_free_replies(bytes.capacity(), KEEP_BYTES) {
                 *bytes = Vec::new();
             }
-        } else if exceeds_reply_buffer(self.sent, COMPACT_BYTES) && self.sent * 2 > bytes.len() {
+            if self.open.is_empty() && must_free_replies(self.open.capacity() * size_of::<ReplySlot>(), usize::MAX) {
+                self.open = VecDeque::new();
+            }
+        } else if must_free_replies(self.sent, COMPACT_BYTES) && self.sent * 2 > bytes.len() {
             bytes.drain(..self.sent);
+            if must_free_replies(bytes.capacity() - bytes.len(), usize::MAX) {
+                bytes.shrink_to_fit();
+            }
             for (at, _) in &mut self.buffer.large {
                 *at -= self.sent;
             }

@@ -6,6 +6,8 @@ use super::shared::{Application, Proxy};
 use super::view::{ClusterView, Drain, NodeAddress, Progress, Route, SILENCE_MAX, Target};
 use crate::connection::attachment::frames::{HEADER_BYTES, PAYLOAD_BYTES_MAX, read_frame};
 use crate::net::connection_limit::NO_SLOT;
+use crate::net::receive_window::ReceiveWindow;
+use crate::net::send_queue::SendQueue;
 use crate::net::sockets::{NonBlocking, WithDeadline, describe};
 use crate::runtime::bell::BellListener;
 use std::convert::Infallible;
@@ -38,6 +40,8 @@ pub(super) fn serve(proxy: &Proxy, application: &Application) {
         progress,
         next_progress: None,
         is_gone: false,
+        window: ReceiveWindow::default(),
+        send_queue: SendQueue::default(),
         bell,
         link: None,
         last_leader: None,
@@ -67,6 +71,9 @@ struct ProxiedConnection<'a> {
     next_progress: Option<Arc<Progress>>,
     /// Whether the application has closed both sides. Its input still runs, and its replies are dropped.
     is_gone: bool,
+    /// Both are for the application's socket.
+    window: ReceiveWindow,
+    send_queue: SendQueue,
     bell: BellListener,
     link: Option<Link>,
     /// The cluster and the term of the last attachment.
@@ -272,7 +279,9 @@ impl ProxiedConnection<'_> {
         if bytes.is_empty() {
             return Ok(0);
         }
-        NonBlocking(&self.application.socket).write(bytes).map_err(|_| Close::Application)
+        let socket = &self.application.socket;
+        let send = |piece: &[u8]| NonBlocking(socket).write(piece).map(|taken| (taken, taken));
+        self.send_queue.offer(socket, bytes, send).map(|(taken, _)| taken).map_err(|_| Close::Application)
     }
 
     fn receive(&mut self, wake_at: Option<Instant>) -> Result<(), Close> {
@@ -312,7 +321,7 @@ impl ProxiedConnection<'_> {
     }
 
     fn receive_input(&mut self) -> Result<(), Close> {
-        match receive_into(&self.application.socket, self.state.input.tail()) {
+        match receive_into(&self.application.socket, &mut self.window, self.state.input.tail()) {
             _ if self.application.is_evicted.load(SeqCst) => return Err(Close::Memory),
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::UnexpectedEof && !self.state.has_hung_up => {

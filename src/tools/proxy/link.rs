@@ -3,7 +3,10 @@
 use super::byte_queue::ByteQueue;
 use super::view::NodeAddress;
 use crate::connection::attachment::DEAD_LINK_TIMEOUT;
+use crate::net::receive_window::{BULK_BYTES, ReceiveWindow};
+use crate::net::send_queue::SendQueue;
 use crate::net::sockets::NonBlocking;
+use crate::runtime::memory::allowance;
 use crate::service::replies::flusher::timespec;
 use apexkv_client::tls::session::{RECORD_BYTES, TlsSession, invalid};
 use rustix::buffer::spare_capacity;
@@ -20,6 +23,8 @@ use std::time::{Duration, Instant};
 
 /// How often a dial looks whether it is still wanted.
 const CANCEL_POLL: Duration = Duration::from_millis(10);
+/// The proxy leaves a socket unread only after it has buffered more than this, so `--memory` bounds the full sockets.
+const WINDOW_ALLOWANCE_MIN: usize = 256 << 10;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Link {
@@ -27,13 +32,19 @@ pub(super) struct Link {
     tls: Option<TlsSession>,
     pub(super) received: ByteQueue,
     pub(super) unsent: ByteQueue,
+    window: ReceiveWindow,
+    send_queue: SendQueue,
 }
 
 /// Appends what has arrived on a socket. Fails with `UnexpectedEof` at the end of the stream.
-pub(super) fn receive_into(socket: &TcpStream, buffer: &mut Vec<u8>) -> io::Result<()> {
-    buffer.reserve(RECORD_BYTES / 2);
+pub(super) fn receive_into(socket: &TcpStream, window: &mut ReceiveWindow, buffer: &mut Vec<u8>) -> io::Result<()> {
+    buffer.reserve(allowance::buffer(RECORD_BYTES) / 2);
     match recv(socket, spare_capacity(buffer), RecvFlags::DONTWAIT) {
         Ok((0, _)) => Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side has closed the connection")),
+        Ok((BULK_BYTES.., _)) => {
+            window.fit(socket, allowance::get().map(|allowance| allowance.max(WINDOW_ALLOWANCE_MIN)));
+            Ok(())
+        }
         Ok(_) | Err(Errno::AGAIN | Errno::INTR) => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -79,7 +90,14 @@ impl Link {
         }
         socket.set_nodelay(true)?;
         let tls = tls.map(|config| dialing.shake_hands(config, &address.name)).transpose()?;
-        Ok(Link { socket, tls, received: ByteQueue::default(), unsent: ByteQueue::default() })
+        Ok(Link {
+            socket,
+            tls,
+            received: ByteQueue::default(),
+            unsent: ByteQueue::default(),
+            window: ReceiveWindow::default(),
+            send_queue: SendQueue::default(),
+        })
     }
 
     /// Lets the node stop reading for any time, which would otherwise count as a dead link.
@@ -104,19 +122,22 @@ impl Link {
         if !self.has_unsent() {
             return Ok(());
         }
-        let taken = match &mut self.tls {
-            None => NonBlocking(&self.socket).write(self.unsent.bytes())?,
-            Some(tls) => tls.offer(self.unsent.bytes(), &mut NonBlocking(&self.socket))?.0,
+        let send = |piece: &[u8]| match &mut self.tls {
+            None => NonBlocking(&self.socket).write(piece).map(|taken| (taken, taken)),
+            Some(tls) => tls.offer(piece, &mut NonBlocking(&self.socket)),
         };
+        let (taken, _) = self.send_queue.offer(&self.socket, self.unsent.bytes(), send)?;
         self.unsent.consume(taken);
         Ok(())
     }
 
     /// Receives once. The last bytes may arrive together with the error that ends the link.
     pub(super) fn receive(&mut self) -> io::Result<()> {
-        let Some(tls) = &mut self.tls else { return receive_into(&self.socket, self.received.tail()) };
+        let Some(tls) = &mut self.tls else {
+            return receive_into(&self.socket, &mut self.window, self.received.tail());
+        };
         let mut encrypted = Vec::with_capacity(2 * RECORD_BYTES);
-        receive_into(&self.socket, &mut encrypted)?;
+        receive_into(&self.socket, &mut self.window, &mut encrypted)?;
         let is_open = tls.open(&encrypted, |bytes| self.received.tail().extend_from_slice(bytes))?;
         if is_open { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) }
     }

@@ -32,9 +32,10 @@ use crate::error::{Error, Result};
 use crate::net::accept::Acceptor;
 use crate::net::connection_limit::NO_SLOT;
 use crate::raft::NodeId;
+use crate::runtime::memory::allowance;
 use crate::runtime::notices::Notices;
 use crate::runtime::threads::{CONNECTION_STACK, spawn, spawn_with_stack};
-use crate::runtime::{log_output, notify, system};
+use crate::runtime::{allocator, log_output, notify, system};
 use apexkv_client::tls::client_config;
 use apexkv_client::tls::files::CaBundle;
 use apexkv_client::{check_endpoint, input};
@@ -157,7 +158,9 @@ fn patience() -> Duration {
 /// The proxy shows no certificate, because every client would get its rights.
 fn load_cas(proxy: &Proxy, directory: Option<&Path>) -> std::result::Result<(), String> {
     if let Some(directory) = directory {
-        let config = client_config(&CaBundle::read(directory)?, None)?;
+        let mut config = client_config(&CaBundle::read(directory)?, None)?;
+        // The leader must buffer a whole record before it can ask for that record's memory.
+        config.max_fragment_size = Some(allowance::BUFFER_BYTES_MIN);
         *proxy.tls.lock() = Some(Arc::new(config));
     }
     Ok(())
@@ -166,16 +169,18 @@ fn load_cas(proxy: &Proxy, directory: Option<&Path>) -> std::result::Result<(), 
 fn admit(proxy: &Arc<Proxy>, mut socket: TcpStream) -> Result<()> {
     // Each connection must be able to attach again.
     let connections_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).saturating_sub(SPARE_FILES) / 2;
-    if proxy.connections.count() as u64 >= connections_max {
+    let has_files = (proxy.connections.count() as u64) < connections_max;
+    if !has_files || !proxy.has_memory_for_connection() {
         // Ignore errors: the application may have disconnected.
         let _ = socket.write_all(NO_SLOT);
-        proxy.note_close(&resumable::Close::OpenFiles);
+        proxy.note_close(if has_files { &resumable::Close::Crowd } else { &resumable::Close::OpenFiles });
         return Ok(());
     }
     if socket.set_nodelay(true).and_then(|()| socket2::SockRef::from(&socket).set_keepalive(true)).is_err() {
         return Ok(());
     }
     let application = proxy.connections.open(|_| Application::new(socket));
+    proxy.share_memory();
     let proxy = Arc::clone(proxy);
     spawn_with_stack(CONNECTION_STACK, "connection", move || connection::serve(&proxy, &application)).map(drop)
 }
@@ -188,6 +193,7 @@ fn supervise(proxy: &Arc<Proxy>, acceptor: Acceptor, arguments: &ProxyArguments,
     let mut reload_at = Instant::now() + RELOAD_INTERVAL;
     let mut signalled_at: Option<Instant> = None;
     let mut drains_since = None;
+    let mut trimmer = Trimmer::default();
     loop {
         std::thread::sleep(TICK);
         let now = Instant::now();
@@ -222,8 +228,29 @@ fn supervise(proxy: &Arc<Proxy>, acceptor: Acceptor, arguments: &ProxyArguments,
             }
             proxy.reach.doubt_leader();
         }
+        proxy.share_memory();
+        trimmer.follow(proxy.memory_in_use());
         proxy.update(|view| view.tick(now, proxy.settings.patience));
         follow_new_members(proxy, &mut followers);
+    }
+}
+
+/// Returns freed memory to the system after a burst.
+#[derive(Default)]
+struct Trimmer {
+    /// The most memory in use since the last trim.
+    peak: usize,
+}
+
+impl Trimmer {
+    const FREED_BYTES_MIN: usize = 16 << 20;
+
+    fn follow(&mut self, in_use: usize) {
+        self.peak = self.peak.max(in_use);
+        if self.peak - in_use >= Trimmer::FREED_BYTES_MIN {
+            allocator::release_free_memory();
+            self.peak = in_use;
+        }
     }
 }
 

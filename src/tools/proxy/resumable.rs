@@ -16,6 +16,8 @@ pub(crate) const HELD_BYTES_MAX: usize = 4 << 20;
 const READ_AHEAD_BYTES: usize = 2 * PAYLOAD_BYTES_MAX;
 /// More than the read-ahead and the buffers of both sockets hold, with the defaults of Linux.
 const SOCKET_BYTES_MAX: usize = 16 << 20;
+/// Such a batch fits the window of a leader that waits for memory.
+const SMALL_BATCH_BYTES: usize = 4_000;
 /// A request may be what crashes the leaders.
 const LEADERS_MAX: usize = 3;
 
@@ -35,6 +37,7 @@ pub(crate) enum Close {
     Memory,
     OldCluster,
     OpenFiles,
+    Crowd,
     Protocol(String),
 }
 
@@ -74,6 +77,9 @@ impl Close {
             }
             Close::Memory => {
                 ("memory", "it was the largest when memory ran out; read replies sooner, or raise --memory")
+            }
+            Close::Crowd => {
+                ("memory", "the proxy has no memory for more connections; raise the limit of its container")
             }
             Close::OldCluster => {
                 ("old_cluster", "it has met a leader that cannot resume connections; upgrade all nodes, and reconnect")
@@ -376,7 +382,7 @@ impl Resumable {
             Demand::Nothing => {}
             Demand::Confirmation => FrameKind::Confirmation.put(&[], out),
             Demand::Batch => attachment.batch_bytes = PAYLOAD_BYTES_MAX,
-            Demand::SmallBatch => attachment.batch_bytes = SMALL_PAYLOAD_BYTES,
+            Demand::SmallBatch => attachment.batch_bytes = SMALL_BATCH_BYTES,
         }
         let awaits_application = attachment.batch_bytes > 0 && attachment.sent == self.input.len();
         if checkpoint.has_advanced || awaits_application {

@@ -6,6 +6,7 @@ use super::resumable::Close;
 use super::view::{ClusterView, NodeAddress, Route, Target};
 use crate::net::accept::Connections;
 use crate::runtime::bell::Bell;
+use crate::runtime::memory::{self, allowance};
 use crate::runtime::metrics::{Counter, Histogram};
 use crate::runtime::notices::Throttle;
 use parking_lot::{Condvar, Mutex};
@@ -20,6 +21,10 @@ use std::time::{Duration, Instant};
 /// So many connections dial at a time. Each step of a handshake waits for the processor behind the connections that have
 /// already resumed, so a few at a time would starve the last of thousands.
 const HANDSHAKES_MAX: usize = 64;
+/// An idle connection with TLS, including the kernel's part.
+const CONNECTION_BYTES: usize = 72 << 10;
+/// Connections leave a part of the process's memory to the buffers.
+const BUFFERS_PART_MIN: usize = 16;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Settings {
@@ -58,6 +63,8 @@ pub(super) struct Proxy {
     handshake_ended: Condvar,
     pub(super) connections: Arc<Connections<Application>>,
     pub(super) memory: AtomicUsize,
+    /// The limit on `memory`: `--memory`, or what the connections leave of the process's memory.
+    buffers_max: AtomicUsize,
     pub(super) pauses: Histogram,
     /// By reason.
     pub(super) closes: BTreeMap<&'static str, (Counter, Throttle)>,
@@ -66,6 +73,7 @@ pub(super) struct Proxy {
 impl Proxy {
     pub(super) fn new(settings: Settings) -> Proxy {
         Proxy {
+            buffers_max: settings.memory_max.into(),
             settings,
             tls: Mutex::default(),
             view: Mutex::new(ClusterView::new(Instant::now())),
@@ -126,6 +134,29 @@ impl Proxy {
         link
     }
 
+    /// Returns the memory that the buffers could have. Sockets and the allocator get the margin.
+    fn memory_for_buffers(&self) -> usize {
+        let plan = memory::plan();
+        let available = usize::try_from(plan.physical - plan.margin()).unwrap_or(usize::MAX);
+        available.saturating_sub(self.connections.count() * CONNECTION_BYTES)
+    }
+
+    pub(super) fn has_memory_for_connection(&self) -> bool {
+        let buffers_min = usize::try_from(memory::plan().physical).unwrap_or(usize::MAX) / BUFFERS_PART_MIN;
+        self.memory_for_buffers() > buffers_min.min(self.settings.memory_max)
+    }
+
+    /// Divides the memory anew, after the number of connections has changed.
+    pub(super) fn share_memory(&self) {
+        // Each connection has two sockets.
+        allowance::set_connections(2 * self.connections.count());
+        self.buffers_max.store(self.settings.memory_max.min(self.memory_for_buffers()), SeqCst);
+    }
+
+    pub(super) fn memory_in_use(&self) -> usize {
+        self.memory.load(SeqCst) + self.connections.count() * CONNECTION_BYTES
+    }
+
     /// Sets a connection's memory. Above the limit, it has the largest connection closed.
     pub(super) fn charge(&self, application: &Application, bytes: usize) {
         let before = application.memory.swap(bytes, SeqCst);
@@ -134,13 +165,13 @@ impl Proxy {
             return;
         }
         self.memory.fetch_add(bytes - before, SeqCst);
-        if self.memory.load(SeqCst) <= self.settings.memory_max {
+        if self.memory.load(SeqCst) <= self.buffers_max.load(SeqCst) {
             return;
         }
         let all = self.connections.all();
         let staying = all.iter().filter(|other| !other.is_evicted.load(SeqCst));
         let sizes: Vec<_> = staying.map(|other| (other.memory.load(SeqCst), other)).collect();
-        if sizes.iter().map(|(size, _)| size).sum::<usize>() > self.settings.memory_max
+        if sizes.iter().map(|(size, _)| size).sum::<usize>() > self.buffers_max.load(SeqCst)
             && let Some((_, largest)) = sizes.iter().max_by_key(|(size, _)| size)
         {
             largest.is_evicted.store(true, SeqCst);
@@ -151,12 +182,12 @@ impl Proxy {
 
     /// Whether the buffers are so far below their limit that reading ahead closes no connection.
     pub(super) fn has_memory_to_spare(&self) -> bool {
-        self.memory.load(SeqCst) < self.settings.memory_max / 4
+        self.memory.load(SeqCst) < self.buffers_max.load(SeqCst) / 4
     }
 
     /// Whether replies of any size may wait for their checkpoints.
     pub(super) fn has_memory_for_output(&self) -> bool {
-        self.memory.load(SeqCst) < self.settings.memory_max / 2
+        self.memory.load(SeqCst) < self.buffers_max.load(SeqCst) / 2
     }
 
     /// Returns why new connections reach no leader, if they do not.

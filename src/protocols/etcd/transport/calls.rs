@@ -25,7 +25,7 @@ pub(super) struct Calls {
     pub(super) wakeups: Arc<Wakeups>,
     pub(super) limits: Limits,
     pub(super) output: Share,
-    memory: Rc<ConnectionMemory>,
+    pub(super) memory: Rc<ConnectionMemory>,
     counts: Rc<Counts>,
     /// No further call is accepted. Calls that have their request are still answered, and all others end.
     pub(super) is_stopping: bool,

@@ -2,10 +2,16 @@
 
 use super::calls::Calls;
 use super::wakeups::ExchangeId;
+use crate::runtime::memory::allowance;
 use std::time::Instant;
 
-/// Output is produced up to about this many unsent bytes: enough for one system call to carry hundreds of replies.
+/// Enough for one system call to carry hundreds of replies.
 pub(super) const OUTPUT_BYTES: usize = 64 << 10;
+
+/// Output is produced up to about so many unsent bytes.
+pub(super) fn output_bytes() -> usize {
+    allowance::buffer(OUTPUT_BYTES)
+}
 
 /// What a connection needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! the same time.
 
 use super::calls::Calls;
-use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
+use super::carrier::{Carrier, Turn, output_bytes};
 use super::exchange::{Exchange, ExchangeStep, TOO_SLOW};
 use super::head::{RequestHead, decimal, head_too_large};
 use super::response::{Body, ResponseHead, http_status, reason};
@@ -80,7 +80,7 @@ impl Carrier for Http1 {
                 self.current = None;
                 continue;
             }
-            if out.len() >= OUTPUT_BYTES {
+            if out.len() >= output_bytes() {
                 return Turn::Full(None);
             }
             let refused = match parse_head(&self.input) {
@@ -287,8 +287,9 @@ impl Current {
 
     /// Moves the response's body to `out`. Returns whether some of it did not fit.
     fn write_body(&mut self, out: &mut Vec<u8>) -> bool {
-        while out.len() < OUTPUT_BYTES {
-            let Some((bytes, is_last)) = self.exchange.take_body(OUTPUT_BYTES - out.len()) else { return false };
+        let output_bytes = output_bytes();
+        while out.len() < output_bytes {
+            let Some((bytes, is_last)) = self.exchange.take_body(output_bytes - out.len()) else { return false };
             out.extend_from_slice(bytes);
             if is_last {
                 out.extend_from_slice(self.suffix);

@@ -1,7 +1,7 @@
 //! HTTP/2: one exchange for each stream. Input and wake-ups advance only the streams that they concern.
 
 use super::calls::Calls;
-use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
+use super::carrier::{Carrier, Turn, output_bytes};
 use super::exchange::{Exchange, ExchangeStep, earliest};
 use super::head::RequestHead;
 use super::nghttp2::{ErrorCode, Handler, Session, StreamId};
@@ -132,13 +132,13 @@ impl Carrier for Http2 {
             }
             *due = earliest(*due, streams.refuse_at);
             session.allow_streams(calls.open_max);
-            session.send(&mut Events { streams, calls }, out, OUTPUT_BYTES);
+            session.send(&mut Events { streams, calls }, out, output_bytes());
             if streams.ready.is_empty() {
                 break;
             }
         }
         // Streams that were refused are not charged, so this bounds them.
-        if out.len() < OUTPUT_BYTES
+        if out.len() < output_bytes()
             && streams.open.len() > HTTP2_UNAUTHENTICATED_STREAMS_MAX
             && calls.is_unauthenticated()
         {

@@ -1,6 +1,6 @@
 //! What the calls of one connection hold of the node's memory for clients.
 //!
-//! * The first [`CONNECTION_FREE_BYTES`] are not charged. An unauthenticated client gets no more.
+//! * The first [`CONNECTION_FREE_BYTES`] are not charged, or fewer in a crowd. An unauthenticated client gets no more.
 //! * Beyond that, calls and what their streams have buffered come from the session share. A call that does not fit is
 //!   refused.
 //! * A large message gets more window only once its whole length is reserved in the input share. A message that waits
@@ -8,7 +8,7 @@
 //!   messages cannot deadlock.
 
 use crate::runtime::grants::account::Grant;
-use crate::runtime::memory::Claim;
+use crate::runtime::memory::{Claim, allowance};
 use crate::service::budgets::input_budget::{FREE_BYTES, InputBudget};
 use crate::service::budgets::memory::{ClientMemory, Reservation};
 use crate::service::limits::Limits;
@@ -34,7 +34,7 @@ pub(super) struct ConnectionMemory {
     small_bytes: Cell<usize>,
     session: RefCell<Reservation>,
     input: Arc<InputBudget>,
-    large_bytes: Cell<usize>,
+    pub(super) large_bytes: Cell<usize>,
     /// Further large messages wait, so that one connection cannot take the whole input share.
     large_bytes_max: usize,
 }
@@ -73,11 +73,12 @@ impl Charge {
         }
         let total = self.memory.small_bytes.get() - self.small_bytes + bytes;
         let mut session = self.memory.session.borrow_mut();
-        let needed = total.saturating_sub(CONNECTION_FREE_BYTES).next_multiple_of(STEP_BYTES);
+        let free = allowance::get().map_or(CONNECTION_FREE_BYTES, |allowance| CONNECTION_FREE_BYTES.min(allowance / 2));
+        let needed = total.saturating_sub(free).next_multiple_of(allowance::buffer(STEP_BYTES));
         let more = needed.saturating_sub(session.bytes());
-        if more == 0 {
+        if more == 0 || bytes < self.small_bytes {
             session.resize(needed);
-        } else if self.memory.caller.is_unauthenticated() {
+        } else if total > CONNECTION_FREE_BYTES && self.memory.caller.is_unauthenticated() {
             return Err(Shortage::Unauthenticated);
         } else if !session.try_grow(more) {
             return Err(Shortage::Exhausted);

@@ -59,6 +59,11 @@ impl HttpServer {
         }
     }
 
+    /// Returns the memory that is reserved for large messages.
+    pub(super) fn reserved_bytes(&self) -> usize {
+        self.calls.memory.large_bytes.get()
+    }
+
     /// Asks the client to use another connection.
     pub(super) fn drain(&mut self) {
         self.calls.is_draining = true;

@@ -8,7 +8,7 @@ use super::exchange::{earliest, stall_round};
 use super::server::{HttpServer, refusal};
 use super::wakeups::Wakeups;
 use crate::connection::handle::Connection;
-use crate::connection::input::{IDLE_BYTES, ReceiveBuffer};
+use crate::connection::input::{ReceiveBuffer, idle_bytes};
 use crate::connection::tls::{self, Opening};
 use crate::dispatch::node::NodeContext;
 use crate::net::tls::{Alpn, TLS_ONLY};
@@ -50,6 +50,7 @@ pub(crate) fn serve(
         output: Vec::new(),
         blocked_since: None,
         is_idle: false,
+        upload_bytes: 0,
         bell: BellListener::default(),
     };
     metrics.connections.raise();
@@ -68,6 +69,8 @@ struct Socket<'a> {
     /// Since when the socket has taken none of the output.
     blocked_since: Option<Instant>,
     is_idle: bool,
+    /// See [`HttpServer::reserved_bytes`].
+    upload_bytes: usize,
     bell: BellListener,
 }
 
@@ -122,6 +125,7 @@ impl Socket<'_> {
             let step = Step::begin();
             let turn = server.advance(is_woken, now, &mut self.output);
             drop(step);
+            self.follow_uploads(&server);
             if has_ended && (give_up_at.is_none() || !self.output.is_empty() || self.blocked_since.is_some()) {
                 give_up_at = Some(now + hung_up_wait);
             }
@@ -153,6 +157,13 @@ impl Socket<'_> {
             if has_ended || self.node.is_stopping.load(SeqCst) {
                 server.stop();
             }
+        }
+    }
+
+    fn follow_uploads(&mut self, server: &HttpServer) {
+        let reserved = server.reserved_bytes();
+        if std::mem::replace(&mut self.upload_bytes, reserved) != reserved {
+            self.connection.socket().note_upload(reserved);
         }
     }
 
@@ -194,7 +205,7 @@ impl Socket<'_> {
                 Err(error) => return Err(error.into()),
             };
             self.pass_input(server);
-            if bytes < IDLE_BYTES || !server.wants_input() || self.output.len() >= UNSENT_BYTES_MAX {
+            if bytes < idle_bytes() || !server.wants_input() || self.output.len() >= UNSENT_BYTES_MAX {
                 break;
             }
         }
@@ -219,7 +230,7 @@ impl Socket<'_> {
         let (taken, has_progressed) = transport.offer(&self.output)?;
         self.output.drain(..taken);
         // A connection with an open stream never becomes idle, so it would keep its buffer in a shortage.
-        if self.output.is_empty() && memory::exceeds_reply_buffer(self.output.capacity(), usize::MAX) {
+        if self.output.is_empty() && memory::must_free_replies(self.output.capacity(), usize::MAX) {
             self.output = Vec::new();
         }
         let is_blocked = !self.output.is_empty() || transport.buffered() > 0;
@@ -261,7 +272,7 @@ impl Socket<'_> {
         }
         self.connection.stop_sending()?;
         let socket = self.connection.socket();
-        let mut discarded = Vec::with_capacity(IDLE_BYTES);
+        let mut discarded = Vec::with_capacity(idle_bytes());
         let deadline = Instant::now() + self.node.shared.limits.linger_time;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             discarded.clear();

@@ -2,7 +2,7 @@
 //! transactions, and ends with the first other command. The proxy keeps a round's input, and the state before it, until
 //! the round is answered and no MULTI is open. The next leader decodes that input again, and so gets the same state.
 
-use crate::connection::attachment::frames::{Demand, FrameKind};
+use crate::connection::attachment::frames::{Demand, FrameKind, PAYLOAD_BYTES_MAX};
 use crate::connection::attachment::resumption::{DISAGREEMENT, reply_from_log};
 use crate::connection::attachment::{Attachment, Exit, cover};
 use crate::connection::client::ConnectedClient;
@@ -18,6 +18,7 @@ use crate::protocols::resp::proxied::preamble::Preamble;
 use crate::protocols::resp::proxied::resume::{DENIED, Resumed, is_user};
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::runtime::grants::step::Step;
+use crate::runtime::memory::allowance;
 use crate::service::activity::proxies::ProxyClient;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
@@ -411,7 +412,10 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
     fn receive_batch(&mut self, input: &mut ReceiveBuffer, request_bytes: usize) -> Result<(), Exit> {
         let began = Instant::now();
         self.protocol.state().publish_activity(Some(began), false);
-        self.demand(if self.client.session.caller.is_unauthenticated() { Demand::SmallBatch } else { Demand::Batch })?;
+        // A batch that waits for memory would close the window of a crowd's socket, which the proxy takes for a dead link.
+        let fits_batch = allowance::get().is_none() || input.expects_room_for(PAYLOAD_BYTES_MAX);
+        let is_small = self.client.session.caller.is_unauthenticated() || !fits_batch;
+        self.demand(if is_small { Demand::SmallBatch } else { Demand::Batch })?;
         let mut is_idle = false;
         let length = loop {
             let header = self.frames.poll_header(self.client, true)?;

@@ -1,0 +1,108 @@
+//! Bounds the input that the kernel holds for a connection of a crowd, which a cgroup of version 2 charges to the process.
+//!
+//! TCP cannot take back a window that it has offered. So every socket starts small, and grows once bulk data arrives:
+//! as the kernel sees fit, or in a crowd to half of its allowance. A socket that shrinks may drop one burst, which
+//! costs its client 200 ms.
+
+use crate::net::raw_sockets::{clamp_window, unlock_buffers};
+use crate::runtime::memory;
+use rustix::net::sockopt::{ip_mtu, ipv6_mtu};
+use socket2::SockRef;
+use std::io;
+use std::net::{TcpListener, TcpStream};
+use std::time::{Duration, Instant};
+
+/// A receive of fewer bytes leaves the window as it is.
+pub(crate) const BULK_BYTES: usize = 2 << 10;
+/// A smaller buffer holds too few packets for TCP to work well.
+const BYTES_MIN: usize = 8 << 10;
+/// The size with which Linux starts a socket.
+const USUAL_BYTES: usize = 128 << 10;
+/// An upload that has taken so long gets a large window, even in a crowd.
+const SLOW_UPLOAD_TIME: Duration = Duration::from_millis(100);
+/// A sender waits for its timer while the window is smaller than its segments.
+const SEGMENTS_MIN: usize = 3;
+
+/// Makes the sockets of a listener start with half of the least allowance. Before Linux 5.15 it does nothing, because
+/// such sockets could never have a window above 64 KiB.
+pub(crate) fn start_small(listener: &TcpListener, connections_max: usize) -> io::Result<()> {
+    let bytes = (memory::plan().allowances() / connections_max.max(1) / 2).max(BYTES_MIN);
+    if bytes < USUAL_BYTES && unlock_buffers(listener).is_ok() {
+        set_size(SockRef::from(listener), bytes)?;
+        unlock_buffers(listener)?;
+    }
+    Ok(())
+}
+
+fn set_size(socket: SockRef<'_>, bytes: usize) -> io::Result<()> {
+    // The kernel doubles the number.
+    socket.set_recv_buffer_size(bytes / 2)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Size {
+    /// The kernel may enlarge the buffer.
+    AtLeast(usize),
+    Fixed(usize),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ReceiveWindow {
+    /// `None` until bulk data has arrived.
+    size: Option<Size>,
+    /// For a large request that is arriving: since when, and how much memory it has been granted.
+    upload: Option<(Instant, usize)>,
+}
+
+impl ReceiveWindow {
+    /// Notes the memory that an arriving request has been granted, or 0 once it has arrived.
+    pub(crate) fn note_upload(&mut self, granted_bytes: usize) {
+        let began = self.upload.map_or_else(Instant::now, |(began, _)| began);
+        self.upload = (granted_bytes > 0).then_some((began, granted_bytes));
+    }
+
+    /// Resizes the socket's buffer if necessary. Only a connection of a crowd has an `allowance`.
+    pub(crate) fn fit(&mut self, socket: &TcpStream, allowance: Option<usize>) {
+        let wanted = self.wanted(allowance);
+        let is_close = match (self.size, wanted) {
+            (Some(Size::Fixed(present)), Size::Fixed(bytes)) => present <= 2 * bytes && bytes < 2 * present,
+            (Some(Size::AtLeast(present)), Size::AtLeast(bytes)) => bytes < 2 * present,
+            _ => false,
+        };
+        if !is_close {
+            // Ignore errors: the client may have disconnected, and some kernels lack an option.
+            let _ = resize(socket, wanted);
+            self.size = Some(wanted);
+        }
+    }
+
+    fn wanted(&self, allowance: Option<usize>) -> Size {
+        match (self.upload.filter(|(began, _)| began.elapsed() >= SLOW_UPLOAD_TIME), allowance) {
+            (Some((_, granted_bytes)), _) => Size::AtLeast(granted_bytes),
+            (None, Some(allowance)) => Size::Fixed(allowance / 2),
+            (None, None) => Size::AtLeast(USUAL_BYTES),
+        }
+    }
+}
+
+fn resize(socket: &TcpStream, wanted: Size) -> io::Result<()> {
+    let present = SockRef::from(socket).recv_buffer_size()?;
+    let bytes = match wanted {
+        Size::AtLeast(bytes) if bytes <= present => return unlock_buffers(socket),
+        Size::AtLeast(bytes) => bytes,
+        Size::Fixed(bytes) => bytes.max(bytes_min(socket)?.min(present)),
+    };
+    set_size(SockRef::from(socket), bytes)?;
+    // The kernel has a limit on sizes that a program sets.
+    let bytes = SockRef::from(socket).recv_buffer_size()?;
+    if bytes > present {
+        clamp_window(socket, bytes)?;
+    }
+    if matches!(wanted, Size::AtLeast(_)) { unlock_buffers(socket) } else { Ok(()) }
+}
+
+/// Returns how far a socket may shrink. One that has always been smaller gets smaller segments too.
+fn bytes_min(socket: &TcpStream) -> io::Result<usize> {
+    let packet_bytes = ipv6_mtu(socket).or_else(|_| ip_mtu(socket))? as usize;
+    Ok((SEGMENTS_MIN * packet_bytes).max(BYTES_MIN))
+}
