@@ -68,6 +68,8 @@ help-all:
 	@echo '  memory-test        fill clusters in cgroups of 256 MiB and 1 GiB, then merge, back up, replace and restart; needs root'
 	@echo '  memory-crowd       the last part of memory-test: 300 clients send every command to small nodes; ARGS=--help lists the filters'
 	@echo '  memory-audit       one client sends every command, and the nodes check their grants; ARGS=--all tries all shapes'
+	@echo '  memory-connections as many connections as a full node admits, in each state; needs root; ARGS=--help lists the filters'
+	@echo '  memory-counts      watches, subscriptions, leases, sessions and members at their limits, on a full node; needs root'
 	@echo '  memory-sizes       the largest script, request, reply and index in 256 MiB, against the last release (or OLD=DIR)'
 	@echo '  eviction-test      overfill memory and disks with a cache, beside queues and locks; needs root, npm and Ruby'
 	@echo '  arm-test           run the programs for aarch64 in an emulator, alone and in a mixed cluster; needs qemu-user'
@@ -518,10 +520,13 @@ memory-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/scale/small_nodes.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 	@$(if $(ARGS),,$(call MEMORY_SCRIPT,crowd) $(SEED:%=--seed %))
 
-.PHONY: memory-crowd memory-audit memory-sizes
+.PHONY: memory-crowd memory-audit memory-sizes memory-connections memory-counts
 MEMORY_SCRIPT = PYTHONPATH=tests/bench python3 -B tests/memory/$(1).py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH)
 memory-crowd memory-audit: $(if $(NEW),,build)
 	@$(call MEMORY_SCRIPT,$(@:memory-%=%)) $(SEED:%=--seed %) $(ARGS)
+
+memory-connections memory-counts: $(if $(NEW),,build)
+	@$(call MEMORY_SCRIPT,$(@:memory-%=%)) $(ARGS)
 
 memory-sizes: $(if $(NEW),,build)
 	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && $(call MEMORY_SCRIPT,largest) --old "$$old" $(ARGS)

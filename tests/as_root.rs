@@ -9,6 +9,8 @@ use harness::other_user::share_server;
 use harness::{Cluster, STEADY, wait_for};
 use serde_json::Value;
 use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
 
 /// A uid that owns no other process.
 const USER: u32 = 54321;
@@ -49,4 +51,19 @@ fn clients_leave_a_node_the_threads_for_its_peers() {
         })
     });
     assert_eq!(limited.count_logged("ulimit -u"), 1, "it says why it serves fewer clients");
+}
+
+/// The steepest kind of `tests/memory/connections.py`, with an imitated limit.
+#[test]
+fn a_full_node_survives_a_broadcast_to_all_connections_that_it_admits() {
+    let binaries = Path::new(env!("CARGO_BIN_EXE_apexkv")).parent().expect("a binary is in a folder");
+    let run = Command::new("python3")
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .env("PYTHONPATH", "tests/bench")
+        .args(["-B", "tests/memory/connections.py", "--scratch-in", env!("CARGO_TARGET_TMPDIR")])
+        .args(["--limit", "imitated", "--only", "proxied tls subscribed 60000", "--new"])
+        .arg(binaries)
+        .output()
+        .expect("this test needs python3 on the PATH");
+    assert!(run.status.success(), "{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
 }

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from confinement import LIMITED_FIELDS, confinement, default_parent
-from links import ERRORS, LINKS, SECRET, Link, Request
+from links import ERRORS, LINKS, LOCAL, SECRET, Link, Request, Route
 from measuring import Object
 from processes import HOST, Failure, Scratch, output, scratch_in
 from resp import command
@@ -66,9 +66,9 @@ class Nodes(ApexKV):
         self.status_links += 1
         return port
 
-    def connect(self, protocol: str, node: int) -> Link:
+    def connect(self, protocol: str, node: int, route: Route = LOCAL) -> Link:
         ports = {"grpc": self.etcd_ports, "json": self.etcd_ports, "sentinel": self.sentinel_ports, "admin": self.admin_ports}
-        link = LINKS[protocol](ports.get(protocol, self.ports)[node], self.token)
+        link = LINKS[protocol](ports.get(protocol, self.ports)[node], self.token, route)
         link.log_in()
         return link
 

@@ -9,6 +9,7 @@ import io
 import re
 import select
 import socket
+import ssl
 import struct
 import time
 import zlib
@@ -35,6 +36,7 @@ class Unknown(Failure):
 
 
 ERRORS = (Failure, OSError, http.client.HTTPException)
+WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
 @dataclass
@@ -50,8 +52,21 @@ class Request:
     follow: Callable[[NativeLink, bytes], None] | None = None
 
 
+@dataclass(frozen=True)
+class Route:
+    """How a client reaches the node."""
+
+    source: str = HOST
+    tls: ssl.SSLContext | None = None
+    # The size of the client's own socket buffers, or 0 for the system's.
+    buffer_bytes: int = 0
+
+
+LOCAL = Route()
+
+
 class Link(io.RawIOBase):
-    def __init__(self, port: int, token: str) -> None:
+    def __init__(self, port: int, token: str, route: Route = LOCAL) -> None:
         self.token = token
         self.unsent = memoryview(b"")
         self.deadline = time.monotonic() + REPLY_SECONDS
@@ -59,7 +74,15 @@ class Link(io.RawIOBase):
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # A reset leaves no port in TIME_WAIT. Crowds would use up all ports.
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        if route.buffer_bytes:
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, route.buffer_bytes)
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, route.buffer_bytes)
+        if route.source != HOST:
+            self.socket.bind((route.source, 0))
+        self.socket.settimeout(REPLY_SECONDS)
         self.socket.connect((HOST, port))
+        if route.tls:
+            self.socket = route.tls.wrap_socket(self.socket, server_hostname=HOST)
         self.socket.setblocking(False)
 
     def close(self) -> None:
@@ -74,9 +97,9 @@ class Link(io.RawIOBase):
             self.unsent = memoryview(bytes(self.unsent) + data)
         try:
             self.unsent = self.unsent[self.socket.send(self.unsent[:CHUNK_BYTES]) :]
-        except BlockingIOError:
+        except WOULD_BLOCK:
             pass
-        except ConnectionError:
+        except (ConnectionError, ssl.SSLError):
             # The node may have sent an error before it closed the connection.
             self.unsent = memoryview(b"")
 
@@ -97,8 +120,17 @@ class Link(io.RawIOBase):
         return self.socket.recv_into(buffer)
 
     def some(self, most: int = CHUNK_BYTES) -> bytes:
-        self.wait(select.POLLIN)
-        return self.socket.recv(min(most, CHUNK_BYTES))
+        while True:
+            with contextlib.suppress(*WOULD_BLOCK):
+                return self.socket.recv(min(most, CHUNK_BYTES))
+            self.wait(select.POLLIN)
+
+    def discard(self, most: int = CHUNK_BYTES) -> int:
+        """Drops input that has arrived, and returns its length. Raises ConnectionError at the end of the connection."""
+        try:
+            return len(self.socket.recv(most) or self.exactly(1))
+        except WOULD_BLOCK:
+            return 0
 
     def exactly(self, length: int) -> bytes:
         """Reads so many bytes, but keeps only the first chunks."""
@@ -347,6 +379,16 @@ class GrpcLink(Link):
             if kind == self.RESET or stream.prefix or stream.messages < (self.request.messages or 1):
                 raise Unknown("a gRPC error, whose text the same call shows in JSON")
             del self.streams[number]
+
+    def discard(self, most: int = CHUNK_BYTES) -> int:
+        """While a request is unsent, it follows the windows."""
+        if not any(stream.unsent for stream in self.streams.values()):
+            return super().discard(most)
+        with contextlib.suppress(Unknown):
+            self.read_frame()
+            while self.input.tell() < len(self.input.getbuffer()):
+                self.read_frame()
+        return 1
 
     def stall(self) -> None:
         while any(stream.unsent for stream in self.streams.values()):
