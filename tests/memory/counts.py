@@ -19,7 +19,7 @@ from dataclasses import replace
 from calls import NATIVE, etcd_request
 from charged import CROWD_ADDRESSES, VOTERS, ChargedNodes, charged_nodes, enter_own_network
 from limited import MIB, add_limit_flags, add_program_flags
-from links import ERRORS, Link, NativeLink, Refused, Request, Route, native_frame
+from links import ERRORS, Link, Refused, Request, Route, native_frame
 from processes import Failure, run_main
 from resp import command
 
@@ -72,16 +72,14 @@ def waiters(nodes: ChargedNodes, stack: contextlib.ExitStack) -> int:
     links: list[Link] = []
 
     def is_decided() -> bool:
-        is_refused = links[-1].discard() > 0
-        if is_refused:
-            links.pop()
-        return is_refused or nodes.metrics(nodes.leader())["watches"] == len(links) * len(keys)
+        links[:] = [link for link in links if link.discard() == 0]
+        return nodes.metrics(nodes.leader())["blocked_clients"] == len(links)
 
     for number in itertools.count():
         links.append(connect(nodes, stack, "resp", number))
         links[-1].send(command("BLPOP", *keys, 0))
         nodes.scratch.wait_for("a blocked or refused client", is_decided)
-        if len(links) == number:
+        if len(links) <= number:
             break
     nodes.fill()
     nodes.redis(command("RENAME items", keys[-1]))
@@ -147,17 +145,13 @@ def sessions(nodes: ChargedNodes, stack: contextlib.ExitStack) -> int:
 
 
 def members(nodes: ChargedNodes, stack: contextlib.ExitStack) -> int:
-    """All learners stand still during large writes, and then catch up together."""
-    value = b"v" * MIB
-    nodes.redis(command("SET large", value))
-    nodes.fill()
+    """All learners stand still while large values and then keys fill the leader. They catch up together."""
     learners = nodes.nodes[VOTERS:]
     for learner in learners:
         learner.child.send_signal(signal.SIGSTOP)
-    link = connect(nodes, stack, "native", 0)
-    assert isinstance(link, NativeLink)
     for _ in range(40):
-        link.call(NATIVE["set"], b"large", value)
+        nodes.redis(command("SET large", b"v" * MIB))
+    nodes.fill()
     for learner in learners:
         learner.child.send_signal(signal.SIGCONT)
     nodes.wait_ready()
