@@ -85,7 +85,7 @@ fn with_cancelled_pop() -> Resumable {
     reach(&mut connection, Checkpoint { demand: Demand::Nothing, is_settled: false, has_advanced: true, ..READY });
     let mut out = Vec::new();
     assert_eq!(connection.drain(Drain::WithoutPops, &mut out), Ok(()));
-    assert_eq!(read_frame(&out), Ok(Some((FrameKind::HangUp, &[][..]))));
+    assert_eq!(read_frame(&out).expect("a frame"), Some((FrameKind::HangUp, &[][..])));
     attach(&mut connection, 1);
     connection
 }
