@@ -145,8 +145,9 @@ impl Refusal<'_> {
                  add --replace to start again"
             ),
             Refusal::TargetHasKeys => format!(
-                "{target} already has keys where this move writes. Add --replace to overwrite them, and to delete those \
-                 that {source} lacks; --prefix, or a database in the URL, narrows the move"
+                "{target} already has keys where this move writes. If they belong to another application, move into a \
+                 free database with --into-db, or narrow the move with --prefix or a database in the URL. Otherwise add \
+                 --replace, which overwrites them and deletes those that {source} lacks"
             ),
         }
     }

@@ -27,7 +27,8 @@ impl Findings {
     pub(super) fn note_target_keys(&mut self, count: u64) {
         if count > 0 {
             self.warnings.push(format!(
-                "the cluster has {} where this move writes. `move copy` needs --replace, which overwrites or deletes them",
+                "the cluster has {} where this move writes. If they belong to another application, choose a free \
+                 database with --into-db. Otherwise `move copy` needs --replace, which overwrites or deletes them",
                 keys(count)
             ));
         }
