@@ -199,7 +199,8 @@ impl Client {
     }
 
     fn send<T>(&mut self, request: &Request<'_>, decode: impl DecodeResponse<T>) -> Result<T, Error> {
-        let result = if request.kind.effect == Effect::Write && self.transport.settings.exactly_once {
+        let needs_session = request.kind.effect == Effect::Write && request.kind.command != Command::Auth as u8;
+        let result = if needs_session && self.transport.settings.exactly_once {
             self.writer.write(&mut self.transport, request, decode)
         } else {
             self.transport.perform(request, decode)
@@ -217,7 +218,7 @@ impl Client {
 
     /// Makes one attempt on a new connection to one node, which need not be the leader. Also returns the round-trip
     /// time.
-    fn query_node<T>(
+    pub(crate) fn query_node<T>(
         &self,
         endpoint: &str,
         command: Command,

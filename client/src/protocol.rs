@@ -228,6 +228,8 @@ pub const AUTH_LOGIN: u8 = 1;
 pub const AUTH_PUT: u8 = 3;
 /// First byte of an AUTH's value: list users.
 pub const AUTH_LIST: u8 = 4;
+/// The whole value of an AUTH without a key: ask a node who has used the older one of two secrets. The response is JSON.
+pub const AUTH_OLD_SECRETS: u8 = 5;
 /// Added to the kind of a TXN write: return the key's previous state.
 pub const TXN_RETURNS: u8 = 16;
 /// The value length that marks an omitted value.

@@ -143,7 +143,7 @@ impl AsRef<Stream> for HttpConnection {
 impl HttpConnection {
     /// Identifies the client by its address and its TLS certificate, if any.
     pub(super) fn caller(&self, users: &Arc<Users>) -> Caller {
-        let address = self.stream.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
+        let address = self.stream.peer_addr().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let caller = Caller::new(Arc::clone(users), address);
         let (user, is_encrypted) = self.stream.user();
         if is_encrypted {

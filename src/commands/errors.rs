@@ -15,7 +15,7 @@ pub(crate) const NO_LEADER: &str =
     "NOLEADER no node leads ApexKV yet, or its leader does not answer; nothing was done, try again";
 
 /// Returns the error text, prefixed with its code.
-pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
+pub(crate) fn error_line(fault @ Fault { kind, text }: &Fault) -> Cow<'_, str> {
     match kind {
         FaultKind::Invalid | FaultKind::Failed | FaultKind::LeaseGone | FaultKind::Repeated(_) => {
             format!("ERR {text}").into()
@@ -25,6 +25,7 @@ pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
         FaultKind::Forbidden { is_channel: true } => {
             "NOPERM this user has no permissions to access one of the channels used as arguments".into()
         }
+        FaultKind::Forbidden { .. } if fault.names_confinement() => format!("NOPERM {text}").into(),
         FaultKind::Forbidden { is_channel: false } => {
             "NOPERM this user has no permissions to access one of the keys used as arguments".into()
         }

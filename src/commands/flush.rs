@@ -9,6 +9,7 @@ use crate::keyspace::txn::{CommandResult, StepPosition, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::READ_KEYS_MAX;
 use crate::service::replies::reply::Reply;
+use crate::service::users::audit::Act;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::DATABASE_COUNT;
@@ -56,15 +57,18 @@ impl Removals {
 }
 
 pub(super) fn flushdb<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    flush(txn, args, txn.database..txn.database + 1)
+    flush(txn, args, Act::FlushDb, txn.database..txn.database + 1)
 }
 
 pub(super) fn flushall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    if txn.is_confined() {
+        return flushdb(txn, args);
+    }
     let database_count = if txn.has_feature(Feature::Collections)? { DATABASE_COUNT } else { 1 };
-    flush(txn, args, 0..database_count)
+    flush(txn, args, Act::FlushAll, 0..database_count)
 }
 
-fn flush(txn: &mut Txn<'_>, args: &Args<'_>, databases: Range<u8>) -> CommandResult<'static> {
+fn flush(txn: &mut Txn<'_>, args: &Args<'_>, act: Act, databases: Range<u8>) -> CommandResult<'static> {
     let is_valid = match args.len() {
         1 => true,
         2 => args.is(1, "SYNC") || args.is(1, "ASYNC"),
@@ -78,6 +82,13 @@ fn flush(txn: &mut Txn<'_>, args: &Args<'_>, databases: Range<u8>) -> CommandRes
         && FLUSH_REQUIRES_ADMIN.read(txn)? == b"yes"
     {
         return Err(Stop::Abort(Fault::coded("NOPERM only admins may flush, because flush-requires-admin is set")));
+    }
+    txn.require_own_database()?;
+    if txn.step_position().is_none() {
+        txn.audit(
+            act,
+            if act == Act::FlushAll { "all databases".to_owned() } else { format!("database {}", databases.start) },
+        );
     }
     if txn.is_nested || (txn.step_position().is_none() && fits_one_transaction(txn, databases.clone())?) {
         remove_all(&mut txn.nested(), databases)?;

@@ -4,8 +4,8 @@ use crate::keyspace::args::Args;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::CHANNEL_BYTES_MAX;
-use crate::service::pubsub::keyspace::need_to_subscribe;
-use crate::service::pubsub::{SubscriptionKind, shard_channel};
+use crate::service::pubsub::TopicName;
+use crate::service::pubsub::keyspace::may_subscribe;
 use crate::service::replies::reply::Reply;
 use apexkv_client::user::Need;
 
@@ -20,12 +20,12 @@ fn check_name(name: &[u8]) -> Result<(), Fault> {
 /// "unlocked" finds the lock gone.
 pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     check_name(&args[1])?;
-    Ok(Reply::count(txn.publish(&args[1], &args[2])?))
+    Ok(Reply::count(txn.publish(&args[1], false, &args[2])?))
 }
 
 pub(super) fn spublish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     check_name(&args[1])?;
-    Ok(Reply::count(txn.publish(&shard_channel(&args[1]), &args[2])?))
+    Ok(Reply::count(txn.publish(&args[1], true, &args[2])?))
 }
 
 /// A client sees only the channels and patterns to which it may subscribe.
@@ -34,31 +34,29 @@ pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
         check_name(name)?;
     }
     txn.require(Need::User)?;
-    let permissions = txn.permissions;
+    let access = &txn.access();
     let channels = &txn.shared.channels;
     let subcommand = args.option(1);
     let of_shard = subcommand.starts_with("SHARD");
-    let kind = if of_shard { SubscriptionKind::ShardChannel } else { SubscriptionKind::Channel };
+    let topic = |name| TopicName { space: access.space(), is_shard: of_shard, name };
     match (&*subcommand, args.len()) {
         ("CHANNELS" | "SHARDCHANNELS", 2..=3) => {
             let pattern = args.get(2).unwrap_or(b"*");
-            let names = channels.names(pattern, of_shard, permissions, |bytes| txn.charge(1, bytes))?;
+            let names = channels.names(pattern, of_shard, access, |bytes| txn.charge(1, bytes))?;
             Ok(Reply::Array(names.into_iter().map(Reply::bytes).collect()))
         }
         ("NUMSUB" | "SHARDNUMSUB", _) => {
             txn.charge(args.len(), 2 * args.len() * size_of::<Reply<'_>>())?;
-            if !args.from(2).all(|name| permissions.include(need_to_subscribe(&kind.topic_name(name), false))) {
+            if !args.from(2).all(|name| may_subscribe(access, topic(name), false)) {
                 return Err(Stop::Abort(Fault::FORBIDDEN_CHANNEL));
             }
-            let name_and_count = |name: &'a [u8]| {
-                [Reply::Bytes(name.into()), Reply::count(channels.subscribers(&kind.topic_name(name)))]
-            };
+            let name_and_count =
+                |name: &'a [u8]| [Reply::Bytes(name.into()), Reply::count(channels.subscribers(&topic(name).stored()))];
             Ok(Reply::Array(args.from(2).flat_map(name_and_count).collect()))
         }
-        ("NUMPAT", 2) if permissions.include(Need::ReadAll(&[])) => Ok(Reply::count(channels.patterns())),
         ("NUMPAT", 2) => {
             txn.charge(channels.patterns(), 0)?;
-            Ok(Reply::count(channels.patterns_for(permissions)))
+            Ok(Reply::count(channels.patterns_for(access)))
         }
         _ => Err(format!("unknown subcommand '{}'. Try PUBSUB HELP.", args.text(1)).into()),
     }

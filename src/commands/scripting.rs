@@ -15,6 +15,7 @@ use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_BYTES_MAX;
 use crate::service::replies::reply::Reply;
 use crate::service::scripts::script_cache::{Script, ScriptCache};
+use crate::service::users::audit::Act;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -157,7 +158,7 @@ pub(super) fn run_lua(
     txn.is_in_script = true;
     let shared = txn.shared;
     let budget = *txn.meter()?.budget();
-    let must_stop = shared.running_script.begin(txn.permissions, Instant::now());
+    let must_stop = shared.running_script.begin(txn.principal, txn.access(), Instant::now());
     let mut host = TxnHost { txn, read_only, find, polls: 0 };
     let result = run(Invocation { keys, arguments, budget, must_stop, host: &mut host });
     txn.meter()?.release_heap();
@@ -211,6 +212,7 @@ impl ScriptHost for TxnHost<'_, '_> {
 
 pub(super) fn kill<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
     let pending = txn.shared.running_script.kill(txn.permissions, Instant::now())?;
+    txn.audit(Act::ScriptKill, "the running script");
     pending.wait(txn.shared.limits.longer_timeout())?;
     Ok(Reply::OK)
 }
@@ -287,7 +289,10 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
             }
             Ok(Reply::Array(replies))
         }
+        // Other applications share the scripts.
+        "FLUSH" if is_flush(args) && txn.is_confined() => Ok(Reply::OK),
         "FLUSH" if is_flush(args) => {
+            txn.audit(Act::ScriptFlush, "all scripts");
             stored_scripts::flush(txn)?;
             cache.clear();
             Ok(Reply::OK)

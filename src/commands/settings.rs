@@ -13,6 +13,7 @@ use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING};
 use crate::service::replies::reply::{PENDING_VERSION, Reply};
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
+use crate::service::users::audit::Act;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::setting_key;
 use apexkv_client::user::Need;
@@ -187,6 +188,7 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         admin.require_feature(setting.needs)?;
     }
     for (setting, value) in changes {
+        admin.audit(Act::Config, [setting.name.as_bytes(), b" ", &value].concat());
         let key = setting_key(setting.name);
         if setting.name == READ_ONLY.name && value == setting.default.as_bytes() {
             admin.remove(&key)?;

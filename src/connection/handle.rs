@@ -138,6 +138,8 @@ pub(crate) struct Connection {
     pub(crate) transport: Arc<Transport>,
     pub(crate) replies: Arc<ReplyQueue>,
     opened: Instant,
+    /// For a connection in a [spare slot](crate::connection::spare_slot): until when it must have logged an admin in.
+    pub(crate) spare_deadline: Option<Instant>,
     /// Wakes the connection's thread, if it must receive in order to send. That thread notices by itself that the node
     /// is stopping.
     pub(crate) wake_to_stop: OnceLock<Waker>,
@@ -146,11 +148,11 @@ pub(crate) struct Connection {
 impl Connection {
     /// Creates the connection. `id` must be unique within the process.
     pub(crate) fn new(id: u64, socket: ClientSocket, node: &NodeContext) -> Connection {
-        let caller = Arc::new(Caller::new(Arc::clone(&node.users), socket.address()));
+        let caller = Arc::new(Caller::new(Arc::clone(&node.users), socket.peer));
         let transport = Arc::new(Transport::new(socket, caller, Arc::clone(&node.outlet.metrics)));
         let replies =
             Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
-        Connection { transport, replies, opened: Instant::now(), wake_to_stop: OnceLock::new() }
+        Connection { transport, replies, opened: Instant::now(), spare_deadline: None, wake_to_stop: OnceLock::new() }
     }
 
     pub(crate) fn socket(&self) -> &ClientSocket {

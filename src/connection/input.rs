@@ -285,6 +285,10 @@ impl ReceiveBuffer {
         self.transport.may_pause() && !self.has_queued_for_memory() && !memory::is_short()
     }
 
+    pub(super) fn is_half_full(&self) -> bool {
+        2 * self.bytes.len() >= self.bytes.capacity()
+    }
+
     /// Whether the buffer holds more memory than an idle connection should.
     pub(crate) fn is_grown(&self) -> bool {
         self.bytes.capacity() > idle_bytes()

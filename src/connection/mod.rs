@@ -10,6 +10,7 @@
 //! | `client` | runs requests on this node or at the leader, in their order |
 //! | `frame_clock` | how long an incomplete request may take |
 //! | `dismissal` | when a draining node closes the connection |
+//! | `spare_slot` | lets only an admin stay beyond the limit on connections |
 //! | `receive` | the thread's loop |
 //! | `attachment/`, `proxy_input` | a connection that comes through `apexkv proxy` |
 
@@ -24,4 +25,5 @@ pub(crate) mod protocol;
 pub(crate) mod proxy_input;
 pub(crate) mod receive;
 pub(crate) mod socket;
+pub(crate) mod spare_slot;
 pub(crate) mod tls;

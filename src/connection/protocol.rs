@@ -10,6 +10,7 @@ use crate::dispatch::request::Request;
 use crate::runtime::metrics::Metrics;
 use crate::service::budgets::memory::Share;
 use crate::service::cluster::node_view::NodeView;
+use crate::service::fault::Fault;
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
@@ -114,6 +115,16 @@ pub(crate) trait Protocol {
     /// Returns the format for an error reply to the incomplete request at the start of `input`.
     fn format_of(&self, input: &[u8]) -> ReplyFormat;
 
+    /// Looks at the first request of a connection, without any effect.
+    fn peek_first(&self, _input: &[u8]) -> FirstRequest {
+        FirstRequest::Other
+    }
+
+    /// Returns the error for a client that gets no connection slot.
+    fn no_slot(&self, connections_max: usize) -> Fault {
+        Fault::overload(format!("this node has its maximum of {connections_max} connections"))
+    }
+
     /// Returns the initial scope of the connection.
     fn scope(&self) -> Scope;
 
@@ -157,4 +168,11 @@ pub(crate) trait Protocol {
     fn trailer(&self) -> &'static [u8] {
         &[]
     }
+}
+
+/// See [`Protocol::peek_first`].
+pub(crate) enum FirstRequest {
+    Incomplete,
+    Login { name: String, secret: Vec<u8> },
+    Other,
 }

@@ -10,6 +10,7 @@ use crate::connection::frame_clock::FrameClock;
 use crate::connection::handle::Connection;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
+use crate::connection::spare_slot;
 use crate::connection::tls::{self, Opening};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
@@ -190,7 +191,13 @@ impl ReceiveLoop<'_> {
             }
             Opening::Closed => return Err(Closed),
         };
-        if self.input.bytes().is_empty() && self.receive(0, false)? != ReceiveResult::Bytes {
+        let spare_deadline = self.connection.spare_deadline;
+        let has_input = match spare_deadline {
+            _ if !self.input.bytes().is_empty() => true,
+            Some(deadline) => spare_slot::receive_more(self.connection, &mut self.input, deadline),
+            None => self.receive(0, false)? == ReceiveResult::Bytes,
+        };
+        if !has_input {
             return Ok(());
         }
         self.protocol = choose(self.input.bytes().first().copied(), &self.client.session).ok_or(Closed)?;
@@ -199,6 +206,12 @@ impl ReceiveLoop<'_> {
         self.note_arrival();
         if is_refused {
             return self.refuse(TLS_ONLY.into());
+        }
+        if let Some(deadline) = spare_deadline
+            && !spare_slot::is_admin(self.connection, &*self.protocol, &mut self.input, deadline)
+        {
+            let fault = self.protocol.no_slot(self.client.node().shared.limits.connections_max.get());
+            return self.close_with(self.protocol.format_of(self.input.bytes()), fault.into());
         }
         loop {
             match self.run_requests()? {
@@ -522,6 +535,7 @@ impl ReceiveLoop<'_> {
         self.connection.replies.wait(Wait::Drained)?;
         self.connection.stop_sending().map_err(|_| Closed)?;
         let deadline = Instant::now() + self.client.node().shared.limits.linger_time;
+        let deadline = self.connection.spare_deadline.map_or(deadline, |spare| spare.min(deadline));
         let mut discarded = Vec::with_capacity(8 << 10);
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             self.set_timeout(left)?;

@@ -14,6 +14,7 @@ use rustix::net::sockopt::{set_tcp_cork, socket_incoming_cpu};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
+use std::net::SocketAddr;
 use std::net::{IpAddr, Shutdown, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
@@ -22,7 +23,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct ClientSocket {
     stream: TcpStream,
-    address: IpAddr,
+    pub(super) peer: SocketAddr,
     window: Mutex<ReceiveWindow>,
     pub(super) send_queue: SendQueue,
 }
@@ -40,12 +41,12 @@ impl ClientSocket {
             let _ = SockRef::from(&stream).set_tcp_notsent_lowat(unsent_bytes);
         }
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-        let address = stream.peer_addr()?.ip();
-        Ok(ClientSocket { stream, address, window: Mutex::default(), send_queue: SendQueue::default() })
+        let peer = stream.peer_addr()?;
+        Ok(ClientSocket { stream, peer, window: Mutex::default(), send_queue: SendQueue::default() })
     }
 
     pub(crate) fn address(&self) -> IpAddr {
-        self.address
+        self.peer.ip()
     }
 
     /// Returns the addresses of the client and of this server. Fails if the client has disconnected.

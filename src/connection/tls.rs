@@ -29,6 +29,10 @@ pub(crate) enum Opening {
 pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn) -> Opening {
     let Some(tls) = &node.tls else { return Opening::Plain };
     let socket = connection.socket();
+    let time_left = || connection.spare_deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+    if time_left().is_some() && socket.set_receive_timeout(time_left()).is_err() {
+        return Opening::Closed;
+    }
     connection.set_idle_since(Some(Instant::now()));
     let first = socket.first_byte();
     connection.set_idle_since(None);
@@ -43,7 +47,7 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
     let handshake = tls.shake_hands_with(
         Callers::Clients,
         alpn,
-        &mut WithDeadline::new(socket.stream(), node.shared.limits.frame_time),
+        &mut WithDeadline::new(socket.stream(), time_left().unwrap_or(node.shared.limits.frame_time)),
     );
     match handshake.and_then(|session| socket.set_receive_timeout(None).map(|()| session)) {
         Ok(session) => {

@@ -71,6 +71,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "The cluster refuses all writes: unless its data has moved, run apexkv-client move unfence" }
+      - alert: ApexKVLongCommand
+        # The node reports this for a minute after its end, so one scrape suffices.
+        expr: apexkv_problem{cause="long_command"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "A command holds other clients of {{ $labels.instance }} up: apexkv-client status names its user" }
       - alert: ApexKVNoLeader
         # Uses all nodes, because Prometheus may be unable to reach just the leader.
         expr: max by (namespace, cluster) (apexkv_raft_has_leader) == 0
@@ -108,7 +113,7 @@ groups:
         annotations: { summary: "{{ $labels.instance }} refuses requests ({{ $labels.cause }}): apexkv-client status names the remedy" }
       - alert: ApexKVNeedsAttention
         # The index, the disk, the memory or the leases are at 80 %, a clock is wrong, or the node waits to become a member.
-        expr: apexkv_problem{cause!~"certificate|connections|behind|link|read_only"} == 2
+        expr: apexkv_problem{cause!~"certificate|connections|behind|link|read_only|long_command"} == 2
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy" }

@@ -14,6 +14,7 @@ use crate::service::fault::Fault;
 use crate::service::replies::format::Encoded;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::replies::slots::{ReplySlot, Wait, fault};
+use crate::service::users::audit::Act;
 use crate::storage::compaction::backup::StateAt;
 use std::time::Duration;
 
@@ -27,6 +28,25 @@ pub(crate) enum MemberAction {
     /// Raise the feature level.
     Upgrade,
     ReadLeases(ReadLeaseCommand),
+}
+
+impl MemberAction {
+    /// Returns the act and its detail for the audit log.
+    pub(crate) fn describe(&self) -> (Act, String) {
+        let detail = match self {
+            MemberAction::Upgrade => return (Act::Upgrade, "raise the feature level".to_owned()),
+            MemberAction::ReadLeases(ReadLeaseCommand::Off) => return (Act::Config, "read-leases off".to_owned()),
+            MemberAction::ReadLeases(ReadLeaseCommand::On(_)) => return (Act::Config, "read-leases on".to_owned()),
+            MemberAction::Change(MembershipCommand::Add { id, .. }) => format!("add {id}"),
+            MemberAction::Change(MembershipCommand::Remove { member, .. }) => format!("remove member {}", member.0),
+            MemberAction::Change(MembershipCommand::Promote(member)) => format!("promote member {}", member.0),
+            MemberAction::Change(MembershipCommand::Replace { member, id }) => {
+                format!("replace member {} {id}", member.0)
+            }
+            MemberAction::Change(MembershipCommand::Transfer(member)) => format!("transfer to member {}", member.0),
+        };
+        (Act::Member, detail)
+    }
 }
 
 /// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out

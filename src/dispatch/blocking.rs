@@ -116,7 +116,8 @@ impl<'a> Blocking<'a> {
     }
 
     fn evaluate<T>(&self, read: &impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Fault> {
-        let permissions = self.principal.permissions();
+        // Leases and sessions belong to database 0.
+        let permissions = self.principal.access().in_database(0).clone();
         if !permissions.include(Need::User) {
             return Err(self.principal.denial());
         }

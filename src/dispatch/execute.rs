@@ -146,6 +146,9 @@ pub(super) fn run(
     let commands = Commands { client: Arc::as_ptr(&pipeline.replies) as u64, jobs, deadline };
     pipeline.piggybacked = piggybacked;
     pipeline.push(slots);
+    if !sender.principal.is_system {
+        pipeline.node.shared.holdups.note_arrival(pipeline.replies.id(), arrived);
+    }
     let sent = attached.executor.send(Message::Commands(commands));
     attached.raft.gate.count_command(ExecutorKind::Commands as usize);
     if let Err(unsent) = sent

@@ -41,7 +41,7 @@ pub(crate) fn answer(
 ) -> (usize, bool) {
     let node = &*pipeline.node;
     let values = &node.attached.get().expect("it has applied the read point").values;
-    let sender = &Requester { principal, permissions: principal.permissions() };
+    let sender = &Requester { principal, access: principal.access() };
     let reader = ReadContext { node, values, sender, client: Some(&pipeline.replies), term: 0 };
     if reads.len() >= PREFETCH_MIN {
         values.store.prefetch(reads.iter().take(PREFETCH_MAX).map(Request::subject));

@@ -220,7 +220,7 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions, purpose: Pur
         if owner != NO_OWNER {
             return Err(Fault::new(forbidden, NOT_OWNER));
         }
-        if !may_use_unowned(&request.attached.values.store, id, permissions, purpose) {
+        if !may_use_unowned(request, id, permissions, purpose) {
             return Err(Fault::new(forbidden, NOT_WRITER));
         }
     }
@@ -229,14 +229,17 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions, purpose: Pur
 
 /// Judges a client by the keys of a lease without an owner. One key suffices for a renewal, because any user may attach
 /// a key, and must not make the holder's renewals fail. For a lease without keys, any permission to write will do.
-fn may_use_unowned(store: &Store, id: u64, permissions: &Permissions, purpose: Purpose) -> bool {
+fn may_use_unowned(request: &Blocking<'_>, id: u64, permissions: &Permissions, purpose: Purpose) -> bool {
+    let store = &request.attached.values.store;
+    let confinement = request.principal.access().confinement();
     let mut has_forbidden_key = false;
     let mut cursor = Some(0);
     while let Some(from) = cursor {
         let mut page = Vec::new();
         cursor = store.page_of_leased_keys(id, from, PAGE_KEYS, &mut page);
-        for (_, name) in page.iter().filter_map(|key| split_database(key)) {
-            match (permissions.include(Need::Write(name)), purpose) {
+        for (database, name) in page.iter().filter_map(|key| split_database(key)) {
+            let may_write = confinement.is_none_or(|own| own == database) && permissions.include(Need::Write(name));
+            match (may_write, purpose) {
                 (true, Purpose::Renewal) => return true,
                 (true, Purpose::Revocation) => {}
                 (false, _) => has_forbidden_key = true,

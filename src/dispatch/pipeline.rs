@@ -8,7 +8,6 @@ use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::executor::reserved_keys::ReservedKeys;
 use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
-use crate::replica::permissions::Permissions;
 use crate::runtime::deadline::Deadline;
 use crate::runtime::grants::step;
 use crate::runtime::memory::{self, Claim};
@@ -17,6 +16,7 @@ use crate::service::replies::format::Encoded;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::{Closed, ReplyQueue};
 use crate::service::replies::slots::{ReplySlot, Wait};
+use crate::service::users::access::Access;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::num::NonZeroU64;
@@ -74,7 +74,7 @@ impl From<Closed> for Interrupt {
 /// The principal that sent some requests, and the permissions with which they run.
 pub(super) struct Requester<'a> {
     pub(super) principal: &'a Arc<Principal>,
-    pub(super) permissions: Permissions,
+    pub(super) access: Access,
 }
 
 /// An admitted batch. Its slots release its bytes when they are answered.

@@ -86,7 +86,7 @@ impl ReadContext<'_> {
         {
             return Some(Fault::from(shortage).into());
         }
-        let permissions = &self.sender.permissions;
+        let permissions = &self.sender.access;
         // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is
         // checked first. Other reads are checked after the lookup, because the value may have been written after the
         // client lost its permission.
@@ -139,7 +139,8 @@ impl ReadContext<'_> {
         for _ in 0..ATTEMPTS {
             let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
             view.limits = limits;
-            let mut txn = Txn::new(&mut view, &self.sender.permissions, &self.node.shared);
+            let mut txn = Txn::with_access(&mut view, &self.sender.access, &self.node.shared);
+            txn.principal = Some(self.sender.principal);
             txn.client = self.client;
             let answer = call.run_timed(&mut txn);
             if !view.has_opened_collections() && !matches!(answer, Err(Stop::NeedsExecutor)) {

@@ -43,11 +43,11 @@ fn choose_path(
     let arrived = requests;
     let requests = &arrived[..alike];
     let node = Arc::clone(&pipeline.node);
-    let sender = &Requester { principal, permissions: principal.permissions() };
-    let is_user = sender.permissions.include(Need::User);
+    let sender = &Requester { principal, access: principal.access() };
+    let is_user = sender.access.include(Need::User);
     // The root secret is a file on this node, so this denial is final. Any other depends on a user record, which may be
     // stale here.
-    if let Permissions::Stranger = sender.permissions {
+    if let Permissions::Stranger = *sender.access {
         let fault = if first.has(LOGIN) { Fault::WRONG_SECRET } else { principal.denial() };
         return Ok(pipeline.answer(&requests[..1], fault));
     }
@@ -84,7 +84,7 @@ fn choose_path(
     let direct = &requests[..direct];
     let after_point_reads = direct.iter().find(|request| !request.has(POINT) && request.done().is_none());
     if after_point_reads.is_some_and(|request| request.has(BLIND)) {
-        match WriteBatch::build(&node.shared, node.level(), direct, &sender.permissions, numbers) {
+        match WriteBatch::build(&node.shared, node.level(), direct, &sender.access, numbers) {
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}
             Err(Stop::Error(fault) | Stop::Abort(fault)) if !matches!(fault.kind, FaultKind::Forbidden { .. }) => {

@@ -22,6 +22,7 @@ use crate::service::limits::{ARGUMENT_OVERHEAD, OPERATIONS_MAX, WRITE_BYTES_MAX,
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::origin::{RequestId, append_direct};
 use crate::storage::files::record::{Op, bind_term};
 use crate::storage::files::reserved::database_key;
@@ -86,7 +87,7 @@ impl<'a> WriteBatch<'a> {
         shared: &SharedState,
         level: u32,
         requests: &'a [Request<'a>],
-        permissions: &Permissions,
+        access: &Access,
         numbers: WriteNumbers,
     ) -> Result<WriteBatch<'a>, Stop> {
         let mut batch = WriteBatch {
@@ -129,7 +130,7 @@ impl<'a> WriteBatch<'a> {
         for (at, call) in blind_writes(requests) {
             let start = blind.records.len();
             let mut stop =
-                call.run(&mut Txn::new(&mut blind, permissions, shared)).err().unwrap_or(Stop::NeedsExecutor);
+                call.run(&mut Txn::with_access(&mut blind, access, shared)).err().unwrap_or(Stop::NeedsExecutor);
             if !has_room_for_value(blind.records.len() - start) {
                 blind.records.truncate(start);
                 blind.proposal = None;
@@ -261,7 +262,7 @@ impl<'a> WriteBatch<'a> {
             barrier: None,
             deadline_ms,
             timed,
-            rights: sender.permissions.clone(),
+            rights: Permissions::clone(&sender.access),
         });
         if is_oversized {
             pipeline.switch_to(WritePath::None)?;

@@ -17,6 +17,7 @@ use crate::replica::permissions::Permissions;
 use crate::runtime::memory;
 use crate::service::limits::USERS_PER_ENTRY_MAX;
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::expiry_field::ExpiryTime;
 use ahash::RandomState;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -187,8 +188,8 @@ impl<'a, J: Job> ClientTurn<'a, J> {
             if let Some(key) = self.likely_busy_key(&task.job) {
                 return TurnEnd::Blocked(Wait { obstacle: Obstacle::Key(key), has_run: false, has_listed: false });
             }
-            let permissions = task.job.permissions();
-            let (result, effects) = match self.run_first(&permissions) {
+            let access = task.job.access();
+            let (result, effects) = match self.run_first(&access) {
                 RunEnd::Replied(reply, effects) => (RunResult::Reply(reply), effects),
                 RunEnd::Swept(effects) => (RunResult::Swept, effects),
                 RunEnd::Torn(effects) => (RunResult::Torn, effects),
@@ -205,15 +206,16 @@ impl<'a, J: Job> ClientTurn<'a, J> {
                     return TurnEnd::Blocked(Wait { obstacle: Obstacle::Key(key), has_run: true, has_listed });
                 }
             };
-            let ran = self.take_first(result, effects);
+            let mut ran = self.take_first(result, effects);
             if ran.effects.cell.is_none() {
+                ran.effects.log_acts();
                 self.queue.progress = Some(self.context.now);
                 ran.finish(&Outcome::Proceed, false, self.context.start.term, finished);
                 continue;
             }
             // The client's later commands must not take effect before the last run of this one.
             let runs_again = ran.effects.runs_again;
-            self.add_to_group(ran, permissions);
+            self.add_to_group(ran, access.into_permissions());
             if runs_again {
                 break;
             }
@@ -230,7 +232,7 @@ impl<'a, J: Job> ClientTurn<'a, J> {
     }
 
     /// Runs the client's first command once, and notes in its task how a further run must differ.
-    fn run_first(&mut self, permissions: &Permissions) -> RunEnd<J::Output> {
+    fn run_first(&mut self, access: &Access) -> RunEnd<J::Output> {
         let TurnContext { ref start, shared, now, reservations, load_budget, .. } = self.context;
         let task = &mut self.queue.waiting[0];
         let expired_at = if task.retry == Retry::WithoutExpiry { ExpiryTime::default() } else { start.expired_at };
@@ -244,7 +246,7 @@ impl<'a, J: Job> ClientTurn<'a, J> {
         if self.group.is_some() || !reservations.has_row(self.client) {
             overlay.cold_reads.replace(task.cold_reads(self.group.is_some(), load_budget, now));
         }
-        let mut result = run_job(task, &mut overlay, permissions, shared, start.term);
+        let mut result = run_job(task, &mut overlay, access, shared, start.term);
         self.batch.has_run = true;
 
         if overlay.rerun_reason() == Some(Reason::TornReads) {

@@ -8,7 +8,6 @@ use crate::keyspace::multi::{Multi, QueuedCommand};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{ClientBatch, Event, Request, Slot};
 use crate::replica::outcome::{self, Outcome};
-use crate::replica::permissions::Permissions;
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::deadline::Deadline;
 use crate::runtime::gate::Gate;
@@ -23,11 +22,15 @@ use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::slots::{Wait, WrittenEntry, fault};
+use crate::service::scripts::holdups::Run;
+use crate::service::users::access::Access;
 use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::database_key;
 use apexkv_client::protocol::Status;
+use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Instant;
 
 /// A client's command or transaction.
 #[derive(Debug)]
@@ -83,7 +86,18 @@ impl ClientJob {
         if self.origin.term != 0 && self.origin.term != term {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
-        let txn = &mut txn.of_client(&self.origin.replies);
+        // The client may have lost its login while the job waited.
+        txn.require(Need::User)?;
+        let JobOrigin { replies, principal, .. } = &*self.origin;
+        let command = if let ClientWork::Call(call) = &self.work { call.name() } else { "exec" };
+        let holdups = &txn.shared.holdups;
+        holdups.begin(Run { principal: Arc::clone(principal), command, client: replies.id(), began: Instant::now() });
+        let result = self.run_work(&mut txn.of_client(replies, principal));
+        holdups.end(Instant::now());
+        result
+    }
+
+    fn run_work(&self, txn: &mut Txn<'_>) -> Result<Reply<'static>, Stop> {
         txn.is_proxied = self.numbered.as_ref().is_some_and(|(request, _)| request.id().is_proxied());
         let reply = match &self.work {
             ClientWork::Call(call) => {
@@ -131,10 +145,10 @@ impl Job for ExecutorJob {
         }
     }
 
-    fn permissions(&self) -> Permissions {
+    fn access(&self) -> Access {
         match self {
-            ExecutorJob::Client(job) => job.origin.principal.permissions(),
-            ExecutorJob::Solo(job) => job.principal.permissions(),
+            ExecutorJob::Client(job) => job.origin.principal.access(),
+            ExecutorJob::Solo(job) => job.principal.access(),
         }
     }
 

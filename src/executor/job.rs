@@ -6,12 +6,12 @@ use crate::executor::shortage::Shortage;
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{StepPosition, Stop, Txn};
 use crate::replica::outcome::Outcome;
-use crate::replica::permissions::Permissions;
 use crate::runtime::deadline::Deadline;
 use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::Fault;
 use crate::service::replies::slots::fault;
 use crate::service::scripts::running_script::Killers;
+use crate::service::users::access::Access;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -23,7 +23,7 @@ pub(crate) trait Job {
     fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Self::Output, Stop>;
 
     /// Returns the client's current permissions, which may change while the job waits.
-    fn permissions(&self) -> Permissions;
+    fn access(&self) -> Access;
 
     /// Returns a key that the job will probably use. The job does not run while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;

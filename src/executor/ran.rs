@@ -7,10 +7,10 @@ use crate::executor::shortage::Shortage;
 use crate::keyspace::overlay::{Overlay, RunEffects};
 use crate::keyspace::txn::{Reason, Stop, Txn};
 use crate::replica::outcome::{Cause, Outcome};
-use crate::replica::permissions::Permissions;
 use crate::service::budgets::senders::ConnectionId;
 use crate::service::fault::Fault;
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::reserved::split_database;
 
@@ -20,7 +20,7 @@ pub(super) const PARTLY: &str = "a part of the command has taken effect";
 pub(super) fn run_job<J: Job>(
     ScheduledJob { job, final_abort, retry, shortage, step_position, .. }: &mut ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
-    permissions: &Permissions,
+    access: &Access,
     shared: &SharedState,
     term: u64,
 ) -> Result<J::Output, Stop> {
@@ -43,7 +43,7 @@ pub(super) fn run_job<J: Job>(
     }
     overlay.allows_optional_writes = *retry < Retry::WithoutOptionalWrites;
     overlay.step_position.clone_from(step_position);
-    let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
+    let result = job.run(&mut Txn::with_access(overlay, access, shared), term);
     if let Err(Stop::Abort(fault)) = &result
         && job.may_be_killed()
         && let Some(killers) = shared.running_script.take_killers()
@@ -61,7 +61,7 @@ pub(super) fn run_job<J: Job>(
     }
     if let Some(hashes) = overlay.restart_for_sweep() {
         for (database, name) in hashes.iter().filter_map(|key| split_database(key)) {
-            Txn::new(overlay, permissions, shared).in_database(database).sweep_fields(name)?;
+            Txn::with_access(overlay, access, shared).in_database(database).sweep_fields(name)?;
         }
         return Err(Stop::Rerun(Reason::DueFields));
     }

@@ -513,6 +513,9 @@ impl<J: Job> Scheduler<J> {
         let clients: BTreeSet<u64> = group.commands.iter().map(|command| command.client).collect();
         let mut again = Vec::new();
         for mut command in group.commands {
+            if has_succeeded {
+                command.effects.log_acts();
+            }
             let Some(task) = &mut command.task else {
                 if command.owes_messages() {
                     self.abandoned -= 1;

@@ -54,7 +54,7 @@ fn chunks(mut list: &[u8]) -> Vec<u8> {
 /// Runs the follower's side of a link, with a call in lane 1, a batch in lane 2 and a read that wait for their replies.
 fn follow(stream: &Arc<Stream>, decode: DecodeBatch) -> io::Error {
     let node = node();
-    let principal = Principal::new(&node.users, ClientIdentity::Anonymous);
+    let principal = Principal::new(&node.users, ClientIdentity::Anonymous, "a test".into());
     let link =
         Arc::new(Outbound::new(PEER, 0, Arc::clone(&node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1)))));
     let request = CallRequest { context: 0, bytes: b"", writes: false, collected_max: 64, client_time_left: None };

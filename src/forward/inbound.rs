@@ -174,7 +174,15 @@ impl InboundReader<'_> {
     fn principal(&mut self, identity: ClientIdentity) -> Arc<Principal> {
         let principal = match self.principals.iter().position(|principal| principal.identity == identity) {
             Some(at) => self.principals.remove(at),
-            None => Principal::new(&self.server.node.users, identity),
+            None => {
+                let peer = self.link.peer;
+                let origin = self.server.node.outlet.cluster.client_address(peer);
+                Principal::new(
+                    &self.server.node.users,
+                    identity,
+                    origin.unwrap_or_else(|| format!("member-{}", peer.0)).into(),
+                )
+            }
         };
         self.principals.truncate(PRINCIPALS_MAX);
         self.principals.insert(0, Arc::clone(&principal));

@@ -9,6 +9,7 @@ use crate::connection::client::Host;
 use crate::connection::handle::Connection;
 use crate::connection::receive::serve;
 use crate::connection::socket::ClientSocket;
+use crate::connection::spare_slot::{SPARE_LOGIN_TIME, SPARE_SLOTS};
 use crate::error::Result;
 use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
@@ -27,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long a new client waits for the slot of an evicted one. Eviction normally takes far less.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
@@ -63,16 +64,29 @@ impl Port {
         }
         let Ok(socket) = ClientSocket::new(stream) else { return Ok(()) };
         let metrics = &self.host.node.outlet.metrics;
-        if !self.has_slot(socket.address(), self.lacks_memory_for(socket.address())) {
+        let is_spare = !self.has_slot(socket.address(), self.lacks_memory_for(socket.address()));
+        if is_spare {
             metrics.connections_turned_away.increment();
-            // If the queue is full, the connection is closed without a reply.
-            let _ = overflow.try_send((listener, socket));
-            return Ok(());
+            if listener != Listener::Client || !self.has_spare_slot() {
+                // If the queue is full, the connection is closed without a reply.
+                let _ = overflow.try_send((listener, socket));
+                return Ok(());
+            }
+        } else {
+            metrics.connections_accepted.increment();
+            metrics.connections_open.raise();
         }
         let port = Arc::clone(self);
-        let connection = self.connections.open(|id| Connection::new(id, socket, &self.host.node));
-        metrics.connections_accepted.increment();
-        metrics.connections_open.raise();
+        let connection = self.connections.open(|id| {
+            let mut connection = Connection::new(id, socket, &self.host.node);
+            connection.spare_deadline = is_spare.then(|| Instant::now() + SPARE_LOGIN_TIME);
+            connection
+        });
+        let uncount = move |port: &Port| {
+            if !is_spare {
+                port.host.node.outlet.metrics.connections_open.lower();
+            }
+        };
         allowance::set_connections(self.connections.count());
         let thread_name = format!("client-{}", connection.replies.id());
         let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
@@ -87,14 +101,31 @@ impl Port {
                     etcd::serve(&connection, &port.host.node, &port.etcd_metrics, connect)
                 }
             }
-            connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
+            connection.end(|| uncount(&port));
             allowance::set_connections(port.connections.count());
         });
         if let Err(error) = started {
-            metrics.connections_open.lower();
+            uncount(self);
             return Err(error);
         }
         Ok(())
+    }
+
+    /// Without users there is no admin to wait for, and without TLS the overflow thread can send the error. An admin that
+    /// has become idle in a spare slot is closed.
+    fn has_spare_slot(&self) -> bool {
+        let node = &self.host.node;
+        if !node.users.require_login() && node.tls.is_none() {
+            return false;
+        }
+        let mut spare = self.connections.all();
+        spare.retain(|connection| connection.spare_deadline.is_some());
+        for connection in &spare {
+            if connection.is_idle() && connection.spare_deadline < Some(Instant::now()) {
+                connection.stop_receiving();
+            }
+        }
+        spare.len() < SPARE_SLOTS
     }
 
     fn lacks_memory_for(&self, address: IpAddr) -> bool {
@@ -116,7 +147,8 @@ impl Port {
             + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
         let count = self.connections.count();
-        let affordable = if lacks_memory { count } else { usize::MAX };
+        let affordable =
+            if lacks_memory { self.host.node.outlet.metrics.connections_open.get() as usize } else { usize::MAX };
         let rules = SlotPolicy {
             slots: limits.connections_max.get().min(descriptors).min(affordable),
             idle_min: limits.idle_time,
@@ -125,7 +157,9 @@ impl Port {
         if rules.has_plenty(count) {
             return true;
         }
-        let open = self.connections.all();
+        let mut open = self.connections.all();
+        let open_count = open.len();
+        open.retain(|connection| connection.spare_deadline.is_none());
         // The full sockets of slow subscribers could keep out, for ever, the workers that would free memory.
         let unread = |open: &Arc<Connection>| if lacks_memory { unread_messages(open) } else { 0 };
         let pause = |open: &Arc<Connection>| if lacks_memory { idle_subscriber(open, limits.idle_time) } else { None };
@@ -151,8 +185,8 @@ impl Port {
                         evicted.stop_receiving();
                     }
                 }
-                let still_open = self.connections.wait_until_at_most(open.len() - 1, EVICTION_TIMEOUT);
-                still_open < open.len()
+                let still_open = self.connections.wait_until_at_most(open_count - 1, EVICTION_TIMEOUT);
+                still_open < open_count
             }
         }
     }

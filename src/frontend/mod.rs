@@ -135,10 +135,15 @@ impl Frontend {
             cluster,
         } = config;
         metrics.connections_limit.set(shared.limits.connections_max.get() as u64);
+        users.metrics.get_or_init(|| Arc::clone(&metrics));
         let limits = shared.limits.clone();
         let outlet = Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? });
         let node = Arc::new(NodeContext {
-            shared: Arc::new(SharedState { cluster: Some(Arc::clone(&outlet.cluster)), ..shared }),
+            shared: Arc::new(SharedState {
+                cluster: Some(Arc::clone(&outlet.cluster)),
+                users: Some(Arc::clone(&users)),
+                ..shared
+            }),
             outlet: Arc::clone(&outlet),
             users,
             tls,

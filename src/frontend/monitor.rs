@@ -45,6 +45,7 @@ impl MonitoredNode {
             if users != announced_users && self.host.node.shared.bell.ring().is_ok() {
                 announced_users = users;
             }
+            self.host.node.shared.end_revoked_script(std::time::Instant::now());
             let topology = self.host.node.outlet.cluster.topology();
             if self.reaches_leader(&topology) {
                 standing.publish(Standing::Serving);

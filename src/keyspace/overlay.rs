@@ -16,6 +16,7 @@ use crate::keyspace::past_state::ReadChecks;
 use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, changed_keys, used_keys};
+use crate::keyspace::txn::AuditedAct;
 use crate::keyspace::txn::{
     AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, NewValue, Reason, StepPosition,
     Stop,
@@ -100,9 +101,17 @@ pub(crate) struct RunEffects {
     /// The list of its keyspace events, and whether the later events are missing from the list.
     pub(crate) events: Vec<u8>,
     pub(crate) has_lost_events: bool,
+    acts: Vec<AuditedAct>,
 }
 
 impl RunEffects {
+    /// Called when the run has taken effect.
+    pub(crate) fn log_acts(&mut self) {
+        for act in self.acts.drain(..) {
+            act.log();
+        }
+    }
+
     /// Whether the run changes a key or publishes, so that it must not take effect twice.
     pub(crate) fn are_visible(&self) -> bool {
         self.changes || !self.messages.is_empty()
@@ -949,6 +958,15 @@ impl KeyspaceView for Overlay<'_, '_> {
             self.effects.messages.push(message);
         }
         Ok(receivers)
+    }
+
+    fn audit(&mut self, act: AuditedAct) {
+        // More would exceed the audit log's limit anyway.
+        const ACTS_MAX: usize = 256;
+        let acts = &mut self.effects.acts;
+        if acts.len() < ACTS_MAX && acts.iter().all(|earlier| earlier.what != act.what) {
+            acts.push(act);
+        }
     }
 
     fn lists_events(&self) -> bool {

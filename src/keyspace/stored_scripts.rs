@@ -95,7 +95,7 @@ fn find(txn: &mut Txn<'_>, sha: &[u8]) -> Result<Option<KeyEntry>, Stop> {
 
 /// SCRIPT needs no grant, but a user who may write nothing must not change the cluster's state.
 fn may_change(txn: &Txn<'_>) -> Result<bool, Stop> {
-    Ok(txn.has_feature(Feature::StoredScripts)? && txn.permissions.may_write_some_key())
+    Ok(txn.has_feature(Feature::StoredScripts)? && txn.access().at_home().may_write_some_key())
 }
 
 pub(crate) fn contains(txn: &mut Txn<'_>, sha: &[u8]) -> Result<bool, Stop> {

@@ -12,11 +12,15 @@ use crate::replica::outcome::Transacted;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::{ClockSample, LeaderTimeSample};
 use crate::service::fault::Fault;
-use crate::service::pubsub::{ChannelMessage, shard_name};
+use crate::service::pubsub::keyspace::may_publish;
+use crate::service::pubsub::{ChannelMessage, TopicName};
 use crate::service::replies::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::values::Values;
 use crate::service::session::{CollectionIds, SharedState};
+use crate::service::users::access::{Access, Home};
+use crate::service::users::audit::{self, Act};
+use crate::service::users::caller::Principal;
 use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
@@ -209,6 +213,9 @@ pub(crate) trait KeyspaceView {
         false
     }
     fn notify(&mut self, _event: KeyEvent<'_>) {}
+    fn audit(&mut self, act: AuditedAct) {
+        act.log();
+    }
     /// Announces a write that the command can do without, and returns whether to make the write. If the entry is
     /// refused for lack of space, the command runs again and gets false.
     fn begin_optional_write(&mut self) -> bool {
@@ -261,10 +268,28 @@ pub(crate) struct StepPosition {
     pub(crate) last: Box<[u8]>,
 }
 
+/// An act for the audit log, which waits until its transaction has taken effect.
+#[derive(Debug)]
+pub(crate) struct AuditedAct {
+    principal: Arc<Principal>,
+    pub(crate) what: (Act, Vec<u8>),
+}
+
+impl AuditedAct {
+    pub(crate) fn log(self) {
+        let (act, detail) = self.what;
+        self.principal.audit(act, detail);
+    }
+}
+
 /// A transaction of one client.
 pub(crate) struct Txn<'t> {
     pub(super) view: &'t mut dyn KeyspaceView,
+    /// Those that hold in all databases. A confined user has its grants in `home`.
     pub(crate) permissions: &'t Permissions,
+    home: Option<&'t Home>,
+    /// The client whose acts are logged.
+    pub(crate) principal: Option<&'t Arc<Principal>>,
     pub(crate) shared: &'t SharedState,
     /// The client whose commands are timed.
     pub(crate) client: Option<&'t ReplyQueue>,
@@ -300,6 +325,8 @@ impl<'t> Txn<'t> {
         Txn {
             view,
             permissions,
+            home: None,
+            principal: None,
             shared,
             client: None,
             is_nested: false,
@@ -315,9 +342,35 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Returns this transaction with its commands timed.
-    pub(crate) fn of_client<'c>(&'c mut self, client: &'c ReplyQueue) -> Txn<'c> {
-        Txn { view: &mut *self.view, client: Some(client), ..*self }
+    /// Like [`Txn::new`], for a client that may be confined.
+    pub(crate) fn with_access(view: &'t mut dyn KeyspaceView, access: &'t Access, shared: &'t SharedState) -> Txn<'t> {
+        Txn { home: access.home(), ..Txn::new(view, access, shared) }
+    }
+
+    /// Returns this transaction with its commands timed, and its acts logged.
+    pub(crate) fn of_client<'c>(&'c mut self, client: &'c ReplyQueue, principal: &'c Arc<Principal>) -> Txn<'c> {
+        Txn { view: &mut *self.view, client: Some(client), principal: Some(principal), ..*self }
+    }
+
+    pub(crate) fn access(&self) -> Access {
+        Access::new(self.permissions.clone(), self.home.cloned())
+    }
+
+    pub(crate) fn is_confined(&self) -> bool {
+        self.home.is_some()
+    }
+
+    /// Returns the client's permissions in the current database.
+    pub(crate) fn permissions_here(&self) -> &'t Permissions {
+        self.home.filter(|home| home.database == self.database).map_or(self.permissions, |home| &home.permissions)
+    }
+
+    /// Has an act logged once the transaction has taken effect.
+    pub(crate) fn audit(&mut self, act: Act, detail: impl AsRef<[u8]>) {
+        if let Some(principal) = self.principal {
+            let what = (act, audit::shorten(detail.as_ref()).to_vec());
+            self.view.audit(AuditedAct { principal: Arc::clone(principal), what });
+        }
     }
 
     /// Does the `work` of the command `name`, and notes its time for INFO and SLOWLOG.
@@ -332,7 +385,7 @@ impl<'t> Txn<'t> {
         let result = work(self);
         let took = began.elapsed();
         self.shared.command_stats.add_run(name, took);
-        self.shared.slow_commands.note(took, args, client);
+        self.shared.slow_commands.note(took, args, client, self.principal);
         result
     }
 
@@ -349,7 +402,14 @@ impl<'t> Txn<'t> {
 
     /// Returns this transaction with access to all keys, whoever the client is. Only for keys that the server chooses.
     pub(crate) fn as_system(&mut self) -> Txn<'_> {
-        Txn { view: &mut *self.view, permissions: &Permissions::Root, is_system: true, database: 0, ..*self }
+        Txn {
+            view: &mut *self.view,
+            permissions: &Permissions::Root,
+            home: None,
+            is_system: true,
+            database: 0,
+            ..*self
+        }
     }
 
     /// Returns this transaction with its names in another database.
@@ -435,10 +495,19 @@ impl<'t> Txn<'t> {
         if names_reserved_key && !self.is_system {
             return Err(Stop::Abort(RESERVED.into()));
         }
-        if !self.permissions.include(need) {
+        if !self.permissions_here().include(need) {
+            self.require_own_database()?;
             return Err(Stop::Abort(Fault::FORBIDDEN));
         }
         Ok(())
+    }
+
+    /// Fails if the client is confined to another database than the current one.
+    pub(crate) fn require_own_database(&self) -> Result<(), Stop> {
+        match self.home {
+            Some(home) if home.database != self.database => Err(Stop::Abort(Fault::confined_to(home.database))),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the leader time.
@@ -605,7 +674,7 @@ impl<'t> Txn<'t> {
     /// Sends a keyspace event for a key that the command has used, once the transaction has taken effect.
     pub(crate) fn notify(&mut self, class: EventClass, name: &'static str, key: &[u8]) {
         // A command that changes nothing may have run without the permission.
-        if self.view.lists_events() && self.permissions.include(Need::Write(key)) {
+        if self.view.lists_events() && self.permissions_here().include(Need::Write(key)) {
             self.view.notify(KeyEvent::new(class, name, &database_key(self.database, key)));
         }
     }
@@ -734,21 +803,24 @@ impl<'t> Txn<'t> {
     /// Returns the number of keys. It is validated like [`Txn::names`].
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
+        self.require_own_database()?;
         let stored_prefix = self.stored_key(&[])?;
         self.note_listing(&stored_prefix)?;
         self.view.count(self.database)
     }
 
     /// Sends a message once the transaction has taken effect, and returns the number of subscribers.
-    pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> Result<usize, Stop> {
-        if !self.permissions.include(Need::Write(shard_name(channel).unwrap_or(channel))) {
+    pub(crate) fn publish(&mut self, name: &[u8], is_shard: bool, payload: &[u8]) -> Result<usize, Stop> {
+        let access = self.access();
+        let topic = TopicName { space: access.space(), is_shard, name };
+        if !may_publish(&access, topic) {
             return Err(Stop::Abort(Fault::FORBIDDEN_CHANNEL));
         }
         // The arguments that a script passes have met no limit yet.
         if payload.len() > MAX_VALUE {
             return Err(Stop::beyond_limit("a message is longer than 64 MiB; split it"));
         }
-        self.view.publish(ChannelMessage { channel, payload }, self.shared)
+        self.view.publish(ChannelMessage { channel: &topic.stored(), payload }, self.shared)
     }
 
     /// Whether a key has not been written, removed or expired since the state with the log index `since`.

@@ -70,6 +70,7 @@ pub const EVENTS: [(&str, &str); 62] = [
 
 /// The events that were added after 0.1.0.
 const ADDED: &[(&str, &str)] = &[
+    ("audit", "a user has flushed, changed or downloaded something, or a login has failed"),
     ("certificate_refused", "a client of the etcd port was denied, and its certificate names no user"),
     ("copy_on_write", "files are copy-on-write, so a full disk can make this node exit"),
     ("draining", "this node sends its clients away, because it is about to be removed"),

@@ -63,6 +63,16 @@ impl Fault {
     pub(crate) const LEASE_GONE: Fault =
         Fault::constant(FaultKind::LeaseGone, "the lease has expired, was revoked or never existed; grant a new one");
 
+    pub(crate) fn confined_to(database: u8) -> Fault {
+        let text = format!("this user is confined to database {database}; SELECT it, or end the URL with /{database}");
+        Fault::new(FaultKind::Forbidden { is_channel: false }, text)
+    }
+
+    /// Whether [`Fault::confined_to`] has made it.
+    pub(crate) fn names_confinement(&self) -> bool {
+        self.text.starts_with("this user is confined")
+    }
+
     pub(crate) const fn repeated(version: u64) -> Fault {
         Fault::constant(FaultKind::Repeated(version), "the session has moved on or has expired")
     }

@@ -27,16 +27,18 @@ use crate::service::replies::chunks::Streamer;
 use crate::service::replies::flusher::StallLimits;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::values::Values;
+use crate::service::scripts::holdups::Holdups;
 use crate::service::scripts::long_work::LongWork;
 use crate::service::scripts::running_script::RunningScript;
 use crate::service::scripts::script_cache::ScriptCache;
 use crate::service::tracking::Caches;
+use crate::service::users::Users;
 use crate::service::users::caller::Caller;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// On a calm machine, this covers the detection of a frozen leader and an election with some split votes.
 pub(crate) const ELECTION_TIME: Duration = Duration::from_millis(900);
@@ -71,9 +73,12 @@ pub(crate) struct SharedState {
     pub(crate) polls: ConsumerPolls,
     /// `None` without a client port.
     pub(crate) cluster: Option<Arc<dyn NodeView>>,
+    /// `None` without a client port.
+    pub(crate) users: Option<Arc<Users>>,
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) running_script: RunningScript,
     pub(crate) long_work: LongWork,
+    pub(crate) holdups: Holdups,
     pub(crate) cursors: Arc<Cursors>,
     pub(crate) standing: PublishedStanding,
     pub(crate) drain: PublishedDrain,
@@ -113,6 +118,13 @@ impl SharedState {
         let output = output.clone();
         let is_short = move || shared.space.rules().accepts_only_removals || output.is_above(2);
         Streamer { on_damage: Arc::clone(&values.on_damage), is_short: Arc::new(is_short), excess }
+    }
+
+    /// Ends the script of a long run whose client has lost its login, or any right. Called periodically.
+    pub(crate) fn end_revoked_script(&self, now: Instant) {
+        if let Some(run) = self.holdups.long_run(now) {
+            self.running_script.end_if_revoked(&run.principal);
+        }
     }
 
     pub(crate) fn stall_limits(&self) -> StallLimits {

@@ -85,7 +85,7 @@ pub(super) fn run(arguments: &OfflineExportArguments, output: &mut ToolOutput) -
     let store = inspected.store()?;
     let values = Values::new(Arc::clone(store), Arc::default(), Arc::new(|_| ()));
     let now = ageing.sample(header.term);
-    let mut reader = ExportReader::new(PinnedIndex::new(store, prefix, 0), values, now, &[prefix]);
+    let mut reader = ExportReader::new(PinnedIndex::new(store, prefix, 0), values, now, &[prefix], None);
     let mut text = Vec::new();
     export::header(&mut text, header.cluster, header.index, prefix, false);
     while !reader.is_finished {

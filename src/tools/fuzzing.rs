@@ -24,7 +24,7 @@ pub(crate) fn export_backup(file: &Path, data_dir: &Path) -> Result<Vec<u8>> {
     let store = inspected.store()?;
     let values = Values::new(Arc::clone(store), Arc::default(), Arc::new(|_| ()));
     let now = ageing.sample(backup.contents.header.term);
-    let mut reader = ExportReader::new(PinnedIndex::new(store, b"", 0), values, now, &[b""]);
+    let mut reader = ExportReader::new(PinnedIndex::new(store, b"", 0), values, now, &[b""], None);
     let mut export = Vec::new();
     while !reader.is_finished {
         let mut part = Vec::new();

@@ -11,6 +11,7 @@
 //! | `proxied` | connections through `apexkv proxy`, with broken attachments and failovers |
 //! | `etcd` | the etcd API on any node: forwarding, failover, leases, users |
 //! | `recorded`, `comparison` | the recorded replies of Redis and etcd, at followers and across faults; imports from both |
+//! | `sharing` | confined users, stopping a user, the audit log |
 //! | `transfer` | `export`, `import` and `move` |
 //! | `operators` | settings, signals, tools, health and metrics |
 //! | `releases` | compatibility with the interface of all releases |
@@ -26,4 +27,5 @@ mod operators;
 mod proxied;
 mod recorded;
 mod releases;
+mod sharing;
 mod transfer;

@@ -1,19 +1,27 @@
 //! The `user` command: manages users and their permissions.
 
 mod apply;
+mod old_secrets;
 mod record;
 
 use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
-use apexkv_client::user::{Grant, Hash, ROOT, SECRET_BYTES_MIN, SECRETS_MAX, User, new_secret};
+use apexkv_client::user::{
+    Account, DATABASE_COUNT, Grant, Hash, ROOT, SECRET_BYTES_MIN, SECRETS_MAX, User, new_secret,
+};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
+use old_secrets::Survey;
 use record::{add_grant, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use serde_json::json;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// How long a change of a user waits for what its warnings need.
+const WARNING_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct UserArguments {
@@ -31,6 +39,10 @@ enum UserCommand {
         /// repeated
         #[arg(long = "grant", value_name = "MAY:PREFIX", value_parser = grant)]
         grants: Vec<Grant>,
+        /// Confine the user, with its channels, to this Redis database. Without --grant, it may read and write all keys
+        /// there
+        #[arg(long, value_name = "N", value_parser = database, conflicts_with_all = ["admin", "backup"])]
+        database: Option<u8>,
         /// Make the user an admin, who may do everything
         #[arg(long)]
         admin: bool,
@@ -54,7 +66,7 @@ enum UserCommand {
     ///
     /// DIR/NAME/password holds the secret of the user NAME. DIR/NAME/grants has one permission per line: read:PREFIX,
     /// write:PREFIX, read-write:PREFIX, backup or admin. The whole rest of a line is the prefix, including any blanks.
-    /// The user loses all other permissions.
+    /// The user loses all other permissions. The line database:N confines the user to that database.
     ///
     /// After a secret has changed, the previous secret stays valid until the next change, or until
     /// `user secret NAME --only`. Disabled users stay disabled, and users that DIR lacks are left alone.
@@ -62,6 +74,14 @@ enum UserCommand {
         /// The directory, with one subdirectory per user
         #[arg(value_hint = ValueHint::DirPath)]
         dir: PathBuf,
+    },
+    /// Confine a user, with its channels, to one Redis database; only `user remove` lifts that
+    Confine {
+        /// The user
+        name: String,
+        /// The database in which the user's grants hold from now on
+        #[arg(long, value_name = "N", value_parser = database)]
+        database: u8,
     },
     /// Grant permissions to a user
     Grant {
@@ -106,8 +126,13 @@ enum UserCommand {
         /// The user
         name: String,
     },
-    /// List the name, state and permissions of each user
+    /// List the name, state and permissions of each user, and say who still uses the older one of two secrets
     List,
+}
+
+fn database(text: &str) -> Result<u8, String> {
+    let number = text.parse().ok().filter(|number| *number < DATABASE_COUNT);
+    number.ok_or_else(|| format!("a database is a number from 0 to {}", DATABASE_COUNT - 1))
 }
 
 fn permission_text(grant: &Grant) -> String {
@@ -175,9 +200,9 @@ struct NewSecret<'a> {
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArguments) -> Result<Exit, CliError> {
     match &arguments.action {
-        UserCommand::Add { name, grants, admin, backup, no_secret, secret_from, allow_short, secret_to } => {
+        UserCommand::Add { name, grants, database, admin, backup, no_secret, secret_from, allow_short, secret_to } => {
             let existing = secret_from.map(|secret| secret.accept(*allow_short)).transpose()?;
-            let former = client.users()?.into_iter().find(|entry| entry.name == *name);
+            let former = client.accounts()?.into_iter().find(|entry| entry.name == *name);
             if former.as_ref().is_some_and(|entry| !entry.removed) {
                 return Err(
                     Error::Usage(format!("the user {name} already exists; see user grant and user secret")).into()
@@ -189,11 +214,25 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             for new in grants {
                 add_grant(&mut user, new);
             }
+            if database.is_some() && grants.is_empty() {
+                user.grants.push(Grant { prefix: Vec::new(), read: true, write: true });
+            }
             if *backup {
                 add_grant(&mut user, &Grant::backup());
             }
             let secret = secret.as_deref().map(|text| NewSecret { text, file: secret_to.as_deref() });
-            store(client, output, name, former.map_or(0, |entry| entry.version), &user, secret)
+            let record = UserRecord { version: former.map_or(0, |entry| entry.version), user, database: *database };
+            let exit = store(client, output, name, record, secret)?;
+            if database.is_some() {
+                warn_of_gaps(client, name);
+            }
+            Ok(exit)
+        }
+        UserCommand::Confine { name, database } => {
+            let record = UserRecord { database: Some(*database), ..find(client, name)? };
+            let exit = store(client, output, name, record, None)?;
+            warn_of_gaps(client, name);
+            Ok(exit)
         }
         UserCommand::Apply { dir } => apply::run(client, output, dir),
         UserCommand::Grant { name, grants } => change(client, output, name, |user| {
@@ -202,39 +241,73 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             }
         }),
         UserCommand::Revoke { name, grants } => {
-            let (version, mut user) = find(client, name)?;
+            let mut record = find(client, name)?;
             for old in grants {
-                revoke_grant(&mut user, old)?;
+                revoke_grant(&mut record.user, old)?;
             }
-            store(client, output, name, version, &user, None)
+            store(client, output, name, record, None)
         }
-        UserCommand::Secret { name, only: true, .. } => change(client, output, name, |user| keep_secrets(user, 1)),
+        UserCommand::Secret { name, only: true, .. } => {
+            let mut record = find(client, name)?;
+            if record.user.secrets.len() > 1 {
+                match Survey::take_within(client, WARNING_TIME) {
+                    Some(survey) => survey.warn_of_use(name),
+                    None => warn(&format!("the nodes have not said in time who still uses the old secret of {name}")),
+                }
+            }
+            keep_secrets(&mut record.user, 1);
+            store(client, output, name, record, None)
+        }
         UserCommand::Secret { name, only: false, secret_to } => {
             let secret = generate_secret()?;
-            let (version, mut user) = find(client, name)?;
-            if user.secrets.len() >= SECRETS_MAX {
+            let mut record = find(client, name)?;
+            if record.user.secrets.len() >= SECRETS_MAX {
                 warn(&format!("{name} has two secrets already, so the older one stops working"));
             }
-            keep_secrets(&mut user, SECRETS_MAX - 1);
-            user.secrets.push(Hash::of(secret.as_bytes()));
-            store(client, output, name, version, &user, Some(NewSecret { text: &secret, file: secret_to.as_deref() }))
+            keep_secrets(&mut record.user, SECRETS_MAX - 1);
+            record.user.secrets.push(Hash::of(secret.as_bytes()));
+            store(client, output, name, record, Some(NewSecret { text: &secret, file: secret_to.as_deref() }))
         }
         UserCommand::Disable { name } => change(client, output, name, |user| user.disabled = true),
         UserCommand::Enable { name } => change(client, output, name, |user| user.disabled = false),
         UserCommand::Remove { name } => {
-            let (version, _) = find(client, name)?;
+            let version = find(client, name)?.version;
             client.remove_user(name, version)?;
             print_result(output, name, None)
         }
-        UserCommand::List => {
-            for entry in client.users()?.iter().filter(|entry| !entry.removed) {
-                match &entry.user {
-                    Some(user) => print(output, &entry.name, user)?,
-                    None => output.note(&newer_release_message(&entry.name))?,
-                }
-            }
-            Ok(Exit::Success)
-        }
+        UserCommand::List => list(client, output),
+    }
+}
+
+fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
+    let mut survey = None;
+    for entry in client.accounts()?.iter().filter(|entry| !entry.removed) {
+        let Some(account) = &entry.account else {
+            output.note(&newer_release_message(&entry.name))?;
+            continue;
+        };
+        let has_old_secret = account.user().secrets.len() > 1;
+        let survey = has_old_secret.then(|| &*survey.get_or_insert_with(|| Survey::take(client)));
+        print(output, &entry.name, account, survey)?;
+    }
+    Ok(Exit::Success)
+}
+
+/// Warns of what can still reach or lock out the confined user `name`.
+fn warn_of_gaps(client: &mut Client, name: &str) {
+    let covers_all_keys = |account: &Account| {
+        let has_empty_prefix = account.user().grants.iter().any(|grant| grant.prefix.is_empty());
+        has_empty_prefix && account.database().is_none() && !account.user().admin && !account.user().disabled
+    };
+    let mut others = client.accounts().unwrap_or_default();
+    others.retain(|entry| entry.account.as_ref().is_some_and(covers_all_keys));
+    if !others.is_empty() {
+        let names = others.iter().map(|entry| &*entry.name).collect::<Vec<_>>().join(", ");
+        warn(&format!("these users reach the keys of {name} too, until you confine them with `user confine`: {names}"));
+    }
+    let Some(survey) = Survey::take_within(client, WARNING_TIME) else { return };
+    if let old @ [_, ..] = &survey.old_members()[..] {
+        warn(&format!("{name} is locked out while a node before 0.6.0 leads; upgrade {}", old.join(", ")));
     }
 }
 
@@ -242,17 +315,24 @@ fn generate_secret() -> Result<String, CliError> {
     new_secret().map_err(|error| CliError::LocalIo("generate a secret", error))
 }
 
-/// Returns the version of a user's record, and the user.
-fn find(client: &mut Client, name: &str) -> Result<(u64, User), CliError> {
+/// A user's record while it is changed.
+struct UserRecord {
+    /// The version that it replaces.
+    version: u64,
+    user: User,
+    database: Option<u8>,
+}
+
+fn find(client: &mut Client, name: &str) -> Result<UserRecord, CliError> {
     if name == ROOT {
         return Err(
             Error::Usage("root has no record: its secret is the file root.secret of each node".to_owned()).into()
         );
     }
-    let entry = client.users()?.into_iter().find(|entry| entry.name == name && !entry.removed);
+    let entry = client.accounts()?.into_iter().find(|entry| entry.name == name && !entry.removed);
     let entry = entry.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
-    let user = entry.user.ok_or_else(|| Error::Usage(newer_release_message(name)))?;
-    Ok((entry.version, user))
+    let account = entry.account.ok_or_else(|| Error::Usage(newer_release_message(name)))?;
+    Ok(UserRecord { version: entry.version, user: account.user().clone(), database: account.database() })
 }
 
 /// Stores a user and outputs its new secret, if there is one.
@@ -260,14 +340,14 @@ fn store(
     client: &mut Client,
     output: &mut Output,
     name: &str,
-    version: u64,
-    user: &User,
+    record: UserRecord,
     secret: Option<NewSecret<'_>>,
 ) -> Result<Exit, CliError> {
+    let account = Account::new(record.user, record.database).map_err(Error::Usage)?;
     if let Some(NewSecret { text, file: Some(file) }) = secret {
         secret_file::write(file, text)?;
     }
-    let stored = client.put_user(name, version, user);
+    let stored = client.put_account(name, record.version, &account);
     if let Err(error) = &stored
         && let Some(NewSecret { text, file }) = secret
     {
@@ -291,9 +371,9 @@ fn change(
     name: &str,
     change: impl FnOnce(&mut User),
 ) -> Result<Exit, CliError> {
-    let (version, mut user) = find(client, name)?;
-    change(&mut user);
-    store(client, output, name, version, &user, None)
+    let mut record = find(client, name)?;
+    change(&mut record.user);
+    store(client, output, name, record, None)
 }
 
 /// Prints the result, including the new secret unless it was written to a file.
@@ -324,8 +404,14 @@ fn is_world_readable_file(output: &Output) -> bool {
     metadata.is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o004 != 0)
 }
 
-fn print(output: &mut Output, name: &str, user: &User) -> Result<(), CliError> {
-    let grants = user.grants.iter().map(permission_text);
+/// Only a user with two secrets has a `survey`.
+fn print(output: &mut Output, name: &str, account: &Account, survey: Option<&Survey>) -> Result<(), CliError> {
+    let user = account.user();
+    let database = account.database().map(|database| format!("database:{database}"));
+    let grants = database.into_iter().chain(user.grants.iter().map(permission_text));
+    if let Some(survey) = survey {
+        output.note(&format!("the old secret of {name}: {}", survey.describe(name)))?;
+    }
     if output.is_json() {
         let mut object = json::object(true, "OK");
         object.insert("user".to_owned(), json!(name));
@@ -333,6 +419,9 @@ fn print(output: &mut Output, name: &str, user: &User) -> Result<(), CliError> {
         object.insert("disabled".to_owned(), json!(user.disabled));
         object.insert("secrets".to_owned(), json!(user.secrets.len()));
         object.insert("grants".to_owned(), json!(grants.collect::<Vec<_>>()));
+        if let Some(survey) = survey {
+            object.insert("old_secret".to_owned(), survey.json(name));
+        }
         return output.object(object);
     }
     let state = if user.disabled {

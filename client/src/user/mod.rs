@@ -4,12 +4,15 @@
 //! A record is a JSON object, for example
 //! `{"secrets":["sha256:…"],"grants":[{"prefix":"shop/","may":"read-write"}],"admin":false,"disabled":false}`. A prefix
 //! that is not UTF-8 is stored in `prefix_base64`. A record with an unknown field grants nothing, because a newer
-//! release may use that field to restrict the user. An empty record marks a removed user.
+//! release may use that field to restrict the user. An empty record marks a removed user. The record of a confined user
+//! also has `"database":3`; see [`Account`].
 
+mod account;
 mod requests;
 
 use crate::text::{base64, from_base64, hex};
-pub use requests::UserEntry;
+pub use account::{Account, DATABASE_COUNT};
+pub use requests::{AccountEntry, OldSecretReport, OldSecretUse, UserEntry};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -145,6 +148,10 @@ impl User {
 
     /// Encodes the record as JSON.
     pub fn encode(&self) -> Vec<u8> {
+        self.to_fields().to_string().into_bytes()
+    }
+
+    fn to_fields(&self) -> Value {
         let grants = self.grants.iter().map(|grant| {
             let (name, prefix) = match std::str::from_utf8(&grant.prefix) {
                 Ok(prefix) => ("prefix", prefix.to_owned()),
@@ -158,14 +165,15 @@ impl User {
             "admin": self.admin,
             "disabled": self.disabled,
         })
-        .to_string()
-        .into_bytes()
     }
 
-    /// Decodes a record. Returns `None` if the user was removed, or if this release does not understand the whole
-    /// record.
+    /// Decodes a record. Returns `None` if the user was removed or is [confined](Account), or if this release does not
+    /// understand the whole record.
     pub fn decode(record: &[u8]) -> Option<User> {
-        let Value::Object(mut fields) = serde_json::from_slice(record).ok()? else { return None };
+        User::from_fields(serde_json::from_slice(record).ok()?)
+    }
+
+    fn from_fields(mut fields: Map<String, Value>) -> Option<User> {
         let Value::Array(secrets) = fields.remove("secrets")? else { return None };
         let Value::Array(grants) = fields.remove("grants")? else { return None };
         let user = User {

@@ -18,13 +18,13 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
         .iter()
         .map(|(name, totals)| json!({ "name": name, "calls": totals.calls, "us": totals.microseconds }))
         .collect();
-    let slowest = reader.permissions.include(Need::Admin).then(|| slowest(shared.slow_commands.recent()));
+    let slowest = reader.access.include(Need::Admin).then(|| slowest(shared.slow_commands.recent()));
     Ok(json!({ "rows": rows, "slowest": slowest }))
 }
 
 fn slowest(mut commands: Vec<SlowCommand>) -> Value {
     commands.sort_by_key(|command| Reverse(command.took));
-    let row = |SlowCommand { id, at, took, args, client }: &SlowCommand| {
+    let row = |SlowCommand { id, at, took, args, client, .. }: &SlowCommand| {
         json!({
             "id": id,
             "time": humantime::format_rfc3339_seconds(*at).to_string(),

@@ -25,8 +25,8 @@ fn read_lease(reader: &Reader<'_>, id: u64, located: &Located) -> ViewResult<Opt
     let Ok((granted_ms, owner)) = split(&value) else { return Ok(None) };
     // The leases of `default` name no owner.
     let owner_key = user_key(if owner.is_empty() { DEFAULT.as_bytes() } else { owner });
-    let is_own = matches!(reader.permissions, Permissions::User(record) if record.key == owner_key);
-    let may_see = is_own || reader.permissions.include(Need::Admin);
+    let is_own = matches!(&**reader.access, Permissions::User(record) if record.key == owner_key);
+    let may_see = is_own || reader.access.include(Need::Admin);
     Ok(may_see.then(|| (granted_ms, escape(owner))))
 }
 
@@ -63,7 +63,7 @@ pub(super) fn leases(reader: &Reader<'_>) -> ViewResult {
             "may_have_more": count == BROWSE_LEASE_KEYS_MAX,
         }));
     };
-    let is_admin = reader.permissions.include(Need::Admin);
+    let is_admin = reader.access.include(Need::Admin);
     let total = is_admin.then_some(total);
     let step = if is_admin { BROWSE_ROWS_MAX } else { BROWSE_VISITS_MAX };
     let previous = (from > 0).then(|| from.saturating_sub(step as u64));
@@ -73,7 +73,7 @@ pub(super) fn leases(reader: &Reader<'_>) -> ViewResult {
 /// Returns how many of the first keys of a lease the user may read, and some of these.
 fn keys_of(reader: &Reader<'_>, id: u64) -> (usize, Vec<Vec<u8>>) {
     let index = reader.values.store.index();
-    let is_readable = |key: &&[u8]| !is_reserved(key) && reader.permissions.include(Need::Read(key));
+    let is_readable = |key: &&[u8]| !is_reserved(key) && reader.access.in_database(0).include(Need::Read(key));
     let mut keys: Vec<_> = index.leased_keys(id).take(BROWSE_LEASE_KEYS_MAX).filter(is_readable).collect();
     keys.sort_unstable();
     (keys.len(), keys.into_iter().take(BROWSE_SHOWN_KEYS_MAX).map(<[u8]>::to_vec).collect())
@@ -93,7 +93,10 @@ pub(super) fn locks(reader: &Reader<'_>) -> ViewResult {
         let Some(found) = rest.first() else { break };
         let lock = lease_in(found.located.life).and_then(|lease| lock_prefix(&found.name, lease));
         let lock = lock
-            .filter(|lock| lock.starts_with(&prefix) && reader.permissions.include(Need::ReadAll(lock)))
+            .filter(|lock| {
+                lock.starts_with(&prefix)
+                    && reader.access.in_database(reader.keys.database).include(Need::ReadAll(lock))
+            })
             .map(<[u8]>::to_vec);
         if queues.len() == BROWSE_ROWS_MAX && lock.as_ref().is_some_and(|lock| !queues.contains_key(lock)) {
             break;

@@ -95,13 +95,14 @@ fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusVie
     let age_ms = values.time.age().ok_or_else(|| unavailable(NO_STATE))?;
     // The permissions are looked up after the age, so they are at least as recent. An older state may lack a
     // revocation, or the first user. Root's secret is in a file, and does not depend on the state.
-    let permissions = caller.permissions();
+    let access = caller.access();
+    let permissions = &*access;
     if age_ms > BROWSE_AGE_MS_MAX && !matches!(permissions, Permissions::Root) {
         return Err(unavailable(STALE));
     }
     let applied = values.store.applied();
     let shared = status.member.get().map(|member| &*member.shared);
-    let mut view = view(&Reader::new(values, shared, &permissions, &request.query)?)?;
+    let mut view = view(&Reader::new(values, shared, &access, &request.query)?)?;
     // The view may show entries that were applied after a revocation.
     if !permissions.include(Need::User) || !permissions.hold_in(&values.store) {
         return Err(unavailable(CHANGED));
@@ -115,7 +116,7 @@ fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusVie
         "age_ms": (age_ms < u64::MAX).then_some(age_ms),
         "has_users": has_users,
         "user": if has_users { principal.identity.name() } else { None },
-        "reads_all": permissions.include(Need::ReadAll(b"")),
+        "reads_all": access.at_home().include(Need::ReadAll(b"")),
     });
     Ok(view)
 }

@@ -255,9 +255,10 @@ function slowView(page) {
   const request = row => row.kind == 'run' ? data(row.command) : [row.command && [data(row.command), ' '],
     h(/^(several keys|\(hidden\))$/.test(row.key) ? 'span.faint' : 'span.data', row.key),
     h('span.faint', row.kind == 'write' ? ` · write of ${bytes(row.bytes)}` : ` · read of ${counted(row.keys, 'key')}`)];
-  const cause = row => row.failure ? h('span.problem', row.failure) : row.kind == 'run' ? 'running the command' : stages(row).join(' · ');
+  const cause = row => row.failure ? h('span.problem', row.failure) : row.is_running ? h('span.problem', 'still running')
+    : row.kind == 'run' ? 'running the command' : stages(row).join(' · ');
   const rows = page.rows.map(row => ['tr', row.id, new Date(row.time).toLocaleTimeString('en-GB'), request(row),
-    row.client ? data(row.client) : h('span.faint', page.is_admin ? 'unknown' : '(hidden)'), time(row.us), cause(row)]);
+    row.client || row.user ? data([row.user, row.client].filter(Boolean).join(' · ')) : h('span.faint', page.is_admin ? 'unknown' : '(hidden)'), time(row.us), cause(row)]);
   const columns = [['Time', 'clock.roomy'], ['Command', 'wraps'], ['Client', 'wraps'], ['Took', 'number'], ['Where the time went', 'medium.wide.wraps']];
   const waits = page.threshold_ms == null ? 'Requests that wait are not listed, because `--slow` is 0.'
     : `A request is listed if its reply took over ${grouped(page.threshold_ms)} ms (\`--slow\`), with the start of its key if you may read all such keys.`;

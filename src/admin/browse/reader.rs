@@ -12,11 +12,11 @@ use crate::keyspace::args::Args;
 use crate::keyspace::collection::window::Window;
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{Stop, Txn};
-use crate::replica::permissions::Permissions;
 use crate::service::limits::{BROWSE_PREVIEW_BYTES, BROWSE_READ_BYTES_MAX, BROWSE_SMALL_VALUE_BYTES};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::expiry_field::to_leader_time;
 use crate::storage::files::reserved::{DATABASE_COUNT, lease_in, lease_key};
 use crate::storage::index::state::Located;
@@ -43,7 +43,7 @@ pub(super) struct Reader<'a> {
     pub(super) values: &'a Values,
     /// `None` until this node is a member.
     pub(super) shared: Option<&'a SharedState>,
-    pub(super) permissions: &'a Permissions,
+    pub(super) access: &'a Access,
     pub(super) query: &'a Query,
     /// The readable keys of the requested database.
     pub(super) keys: Scope<'a>,
@@ -63,7 +63,7 @@ impl<'a> Reader<'a> {
     pub(super) fn new(
         values: &'a Values,
         shared: Option<&'a SharedState>,
-        permissions: &'a Permissions,
+        access: &'a Access,
         query: &'a Query,
     ) -> ViewResult<Reader<'a>> {
         let Some(database) = u8::try_from(number(query, "db")?).ok().filter(|database| *database < DATABASE_COUNT)
@@ -73,8 +73,8 @@ impl<'a> Reader<'a> {
                 format!("`db` is not a database; choose 0 to {}", DATABASE_COUNT - 1),
             ));
         };
-        let keys = Scope::new(&values.store, permissions, database);
-        Ok(Reader { values, shared, permissions, query, keys, bytes_left: Cell::new(BROWSE_READ_BYTES_MAX) })
+        let keys = Scope::new(&values.store, access.in_database(database), database);
+        Ok(Reader { values, shared, access, query, keys, bytes_left: Cell::new(BROWSE_READ_BYTES_MAX) })
     }
 
     pub(super) fn number(&self, name: &str) -> ViewResult<u64> {
@@ -92,7 +92,9 @@ impl<'a> Reader<'a> {
     /// Counts the readable keys of a subset in each database.
     pub(super) fn databases(&self, subset: Option<Subset>) -> Vec<u64> {
         (0..DATABASE_COUNT)
-            .map(|database| Scope::new(&self.values.store, self.permissions, database).with_subset(subset).count())
+            .map(|database| {
+                Scope::new(&self.values.store, self.access.in_database(database), database).with_subset(subset).count()
+            })
             .collect()
     }
 
@@ -112,7 +114,7 @@ impl<'a> Reader<'a> {
         for _ in 0..ATTEMPTS {
             // A read needs no check of the feature level: it finds only what that has allowed.
             let mut view = SnapshotView::new(self.values, 0, u32::MAX, None);
-            let mut txn = Txn::new(&mut view, self.permissions, self.shared?);
+            let mut txn = Txn::with_access(&mut view, self.access, self.shared?);
             txn.is_probe = true;
             match command.call(&mut txn, &args).and_then(|reply| txn.detach(reply)) {
                 Err(Stop::KeyBusy(_)) => {}

@@ -6,18 +6,20 @@ use crate::admin::browse::text::escape;
 use crate::replica::permissions::Permissions;
 use crate::runtime::slow::{self, ClientLabel, SlowEntry};
 use crate::service::activity::slow_commands::SlowCommand;
+use crate::service::scripts::holdups::Run;
 use crate::storage::files::reserved::PREFIX;
 use apexkv_client::user::Need;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
+use std::time::{Instant, SystemTime};
 
 const ARGUMENTS_MAX: usize = 4;
 
 pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
-    let is_admin = reader.permissions.include(Need::Admin);
+    let is_admin = reader.access.include(Need::Admin);
     let mut rows = Vec::new();
     for entry in slow::recent() {
-        let mut row = redacted(&entry, reader.permissions);
+        let mut row = redacted(&entry, reader.access);
         row["id"] = json!(entry.id);
         row["us"] = json!(entry.took.as_micros() as u64);
         row["command"] = json!(entry.command.to_uppercase());
@@ -30,6 +32,9 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
         rows.extend(shared.slow_commands.recent().iter().map(run_row));
     }
     rows.sort_by_key(|row| Reverse(row["id"].as_u64()));
+    if let Some(run) = reader.shared.filter(|_| is_admin).and_then(|shared| shared.holdups.long_run(Instant::now())) {
+        rows.insert(0, running_row(&run));
+    }
     let threshold_ms = slow::limit().map(|limit| limit.as_millis() as u64);
     Ok(json!({ "rows": rows, "threshold_ms": threshold_ms, "is_admin": is_admin }))
 }
@@ -47,7 +52,21 @@ fn redacted(entry: &SlowEntry, permissions: &Permissions) -> Value {
     })
 }
 
-fn run_row(SlowCommand { id, at, took, args, client }: &SlowCommand) -> Value {
+fn running_row(run: &Run) -> Value {
+    let took = run.began.elapsed();
+    json!({
+        "id": "running",
+        "kind": "run",
+        "is_running": true,
+        "time": humantime::format_rfc3339_millis(SystemTime::now() - took).to_string(),
+        "us": took.as_micros() as u64,
+        "command": run.command.to_uppercase(),
+        "client": run.principal.origin(),
+        "user": run.principal.user_name(),
+    })
+}
+
+fn run_row(SlowCommand { id, at, took, args, client, user }: &SlowCommand) -> Value {
     json!({
         "id": id,
         "kind": "run",
@@ -55,6 +74,7 @@ fn run_row(SlowCommand { id, at, took, args, client }: &SlowCommand) -> Value {
         "us": took.as_micros() as u64,
         "command": escape(&args[..args.len().min(ARGUMENTS_MAX)].join(&b' ')),
         "client": client_text(client),
+        "user": user,
     })
 }
 

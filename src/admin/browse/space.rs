@@ -37,7 +37,7 @@ impl TimedWalk {
 }
 
 pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
-    if !reader.permissions.include(Need::Admin) {
+    if !reader.access.include(Need::Admin) {
         return Ok(json!({ "rows": [], "total": null }));
     }
     let prefix = reader.prefix();

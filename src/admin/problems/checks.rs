@@ -20,6 +20,8 @@ use crate::runtime::notify;
 use crate::service::bans::Bans;
 use crate::service::cluster::clock::PublishedTime;
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
+use crate::service::scripts::holdups::{Holdup, Holdups};
+use crate::service::users::Users;
 use crate::storage::files::cluster_id;
 use crate::storage::files::manifest::{FEWER_FILES, FILES_MAX, are_too_many};
 use crate::storage::files::membership::LEVEL_MAX;
@@ -27,7 +29,7 @@ use crate::storage::index::store::Store;
 use Urgency::{Critical, Notice, Warning};
 use indicatif::{HumanBytes, HumanDuration};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// With eviction, a cache is meant to fill most of the index, and so of the memory.
 const EVICTING_WARNING_PERCENT: u64 = 95;
@@ -47,6 +49,8 @@ const RESTART_SECONDS: u64 = 10;
 const FRUITLESS_TERMS: u64 = 3;
 /// An outage that TTLs have not counted is a problem for this long.
 const PAUSED_TTLS_TIME: Duration = Duration::from_secs(900);
+/// A holdup has ended once no long command has run for this time.
+const HOLDUP_END_TIME: Duration = Duration::from_secs(1);
 /// As in the alert `ApexKVArchiveLags`.
 const ARCHIVE_LAG_MAX: Duration = Duration::from_secs(120);
 
@@ -87,6 +91,8 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) is_cache_crowded_out: bool,
     pub(in crate::admin) is_cache_at_capacity: bool,
     pub(in crate::admin) bans: &'a Bans,
+    pub(in crate::admin) holdups: &'a Holdups,
+    pub(in crate::admin) users: Option<&'a Users>,
     pub(in crate::admin) time: &'a PublishedTime,
 }
 
@@ -387,12 +393,36 @@ pub(super) fn rate_leases(count: u64) -> Diagnosis {
 pub(super) fn connections(node: &Observed<'_>) -> Diagnosis {
     let open = node.metrics.connections_open.get();
     let limit = node.metrics.connections_limit.get();
-    let remedy = "Use fewer, or raise --max-connections and any system limit that its log names.";
-    if node.trends.refused_connections.is_lasting() {
+    let is_refusing = node.trends.refused_connections.is_lasting();
+    if !is_refusing {
+        high_percent(open, limit)?;
+    }
+    let busiest = node.member.and_then(|member| member.users?.busiest_user());
+    let busiest = busiest.map_or(String::new(), |(user, count)| format!("The user {user} has {count}. "));
+    let remedy = format!("{busiest}Use fewer, or raise --max-connections and any system limit that its log names.");
+    if is_refusing {
         return Some((Critical, format!("It refuses new clients, with {open} of {limit} connections open. {remedy}")));
     }
-    high_percent(open, limit)?;
     Some((Warning, format!("It has {open} of at most {limit} client connections. {remedy}")))
+}
+
+/// Every user can read the text, so it names no key or argument.
+pub(super) fn long_command(node: &Observed<'_>) -> Diagnosis {
+    let now = Instant::now();
+    let Holdup { user, command, began, until } = node.member?.holdups.latest(now)?;
+    let command = command.to_uppercase();
+    let seconds = (until - began).as_secs();
+    let text = if now.saturating_duration_since(until) < HOLDUP_END_TIME {
+        format!(
+            "{command} of the user {user} has been holding other clients up for {seconds} s. End a script with SCRIPT \
+             KILL, or stop the user with `apexkv-client user disable {user}`."
+        )
+    } else {
+        format!(
+            "{command} of the user {user} has held other clients up for {seconds} s. SLOWLOG GET shows the command."
+        )
+    };
+    Some((Warning, text))
 }
 
 pub(super) fn memory(node: &Observed<'_>) -> Diagnosis {

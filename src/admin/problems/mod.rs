@@ -42,7 +42,7 @@ const LINK: &str = "link";
 const BEHIND: &str = "behind";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
-const CHECKS: [(&str, ProblemCheck); 25] = [
+const CHECKS: [(&str, ProblemCheck); 26] = [
     (CORRUPTION, checks::corruption),
     (STARTUP, checks::startup),
     (DISK, checks::disk),
@@ -64,6 +64,7 @@ const CHECKS: [(&str, ProblemCheck); 25] = [
     ("clock", checks::clock),
     ("paused_ttls", checks::paused_ttls),
     ("eviction", checks::eviction),
+    ("long_command", checks::long_command),
     (OVERLOAD, checks::overload),
     ("elections", checks::elections),
     ("archive", checks::archive),

@@ -18,6 +18,7 @@ use crate::service::fault::Fault;
 use crate::service::reads::glob::Glob;
 use crate::service::replies::reply::Reply;
 use crate::service::scripts::script_cache::Script;
+use crate::service::users::audit::Act;
 use crate::storage::files::feature::Feature;
 use apexkv_client::user::Need;
 
@@ -106,6 +107,7 @@ fn load(txn: &mut Txn<'_>, args: &Args<'_>) -> CommandResult<'static> {
         require_admin(txn)?;
         let functions = source::run_body(txn, &source, None)?;
         Catalog::read(txn)?.put(txn, &name, &source, &functions)?;
+        txn.audit(Act::Function, format!("load {name}"));
     }
     Ok(Reply::bytes(name))
 }
@@ -113,6 +115,7 @@ fn load(txn: &mut Txn<'_>, args: &Args<'_>) -> CommandResult<'static> {
 fn delete(txn: &mut Txn<'_>, name: &[u8]) -> CommandResult<'static> {
     require_admin(txn)?;
     Catalog::read(txn)?.remove(txn, str::from_utf8(name).unwrap_or_default())?;
+    txn.audit(Act::Function, [b"delete ", name].concat());
     Ok(Reply::OK)
 }
 
@@ -128,6 +131,7 @@ fn flush(txn: &mut Txn<'_>, args: &Args<'_>) -> CommandResult<'static> {
     if !catalog.libraries.is_empty() {
         require_admin(txn)?;
         catalog.clear(txn)?;
+        txn.audit(Act::Function, "flush");
     }
     Ok(Reply::OK)
 }

@@ -129,10 +129,10 @@ fn decode_and_encode(
     inspect: &mut dyn FnMut(&[u8]),
 ) -> (usize, usize, Pause) {
     let (requests, used, pause) = decode(protocol, input, context);
-    let permissions = context.caller.permissions();
+    let access = context.caller.access();
     let mut rest = &requests[..];
     while let Some(write) = rest.iter().position(|request| request.has(BLIND)) {
-        let taken = match WriteBatch::build(context.shared, 1, &rest[write..], &permissions, WriteNumbers::None) {
+        let taken = match WriteBatch::build(context.shared, 1, &rest[write..], &access, WriteNumbers::None) {
             Ok(batch) => {
                 inspect(&batch.records);
                 batch.requests.len()

@@ -7,6 +7,7 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::Slot;
 use crate::replica::outcome::{ComputeError, Outcome, Reply, Value};
 use crate::replica::permissions::Permissions;
+use crate::service::users::access::Access;
 use std::fmt;
 use std::sync::Arc;
 
@@ -68,8 +69,8 @@ impl<C> Job for CommandJob<C> {
         answer.map_err(Halt::into_stop)
     }
 
-    fn permissions(&self) -> Permissions {
-        self.pending.holder.as_ref().map_or(Permissions::Root, |holder| holder.rights())
+    fn access(&self) -> Access {
+        self.pending.holder.as_ref().map_or(Permissions::Root, |holder| holder.rights()).into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {

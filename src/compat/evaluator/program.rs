@@ -261,7 +261,7 @@ impl Keys<'_> {
     /// Publishes a message once the procedure's changes have taken effect. `listeners` is the number of subscribers,
     /// for the delivery limit.
     pub fn publish(&mut self, channel: &[u8], message: &[u8], listeners: usize) -> Result<(), Halt> {
-        self.txn.publish(channel, message).map_err(Halt::of)?;
+        self.txn.publish(channel, false, message).map_err(Halt::of)?;
         self.messages += 1;
         self.deliveries = self.deliveries.saturating_add(listeners);
         if self.messages > 1 && self.deliveries > DELIVERIES_MAX {

@@ -5,6 +5,7 @@ use crate::executor::reserved_keys::tests::reserve;
 use crate::executor::reserved_keys::{OtherExecutor, ReservedKeys};
 use crate::runtime::deadline::Deadline;
 use crate::service::scripts::long_work::ExecutorKind;
+use crate::service::users::access::Access;
 
 fn leader() -> Leader {
     Leader { has_long_runs: true, ..Leader::new(2) }
@@ -157,8 +158,8 @@ impl Job for Waiter {
         Ok(())
     }
 
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {

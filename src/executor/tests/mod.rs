@@ -21,6 +21,7 @@ use crate::runtime::memory::fixture::FreeMemory;
 use crate::service::limits::{OPERATIONS_MAX, READ_KEYS_MAX};
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::expiry_field::ExpiryTime;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::files::reserved::{LEASED, database_key, lease_key};
@@ -45,8 +46,8 @@ impl Job for Transaction {
         self.0(&mut txn.nested())
     }
 
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {

@@ -18,6 +18,7 @@ use crate::service::replies::packed::ListShape;
 use crate::service::replies::reply::StoredValue;
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::record::{self, Op, Operation};
 use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::value_type::ValueType;
@@ -46,8 +47,8 @@ impl Job for TestJob {
         self.0(txn)
     }
 
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {

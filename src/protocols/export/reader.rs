@@ -43,11 +43,17 @@ pub(crate) struct ExportReader {
 }
 
 impl ExportReader {
-    /// Reads the keys with these prefixes, which must be ascending and disjoint. An export of all keys ends with the
-    /// libraries of functions.
-    pub(crate) fn new(index: PinnedIndex, values: Values, now: ClockSample, prefixes: &[&[u8]]) -> ExportReader {
+    /// Reads the keys with these prefixes, which must be ascending and disjoint. An export of all keys of all
+    /// databases ends with the libraries of functions.
+    pub(crate) fn new(
+        index: PinnedIndex,
+        values: Values,
+        now: ClockSample,
+        prefixes: &[&[u8]],
+        only_database: Option<u8>,
+    ) -> ExportReader {
         let mut scans = VecDeque::new();
-        for database in 0..DATABASE_COUNT {
+        for database in only_database.map_or(0..DATABASE_COUNT, |only| only..only + 1) {
             for prefix in prefixes.iter().filter(|prefix| !is_reserved(prefix)) {
                 if database == 0 && PREFIX.starts_with(prefix) {
                     // The reserved keys lie within this range.
@@ -60,7 +66,7 @@ impl ExportReader {
                 }
             }
         }
-        if prefixes == [b""] {
+        if prefixes == [b""] && only_database.is_none() {
             scans.push_back(PinnedScan::with_prefix(LIBRARIES));
         }
         ExportReader { data: PinnedData { index, values }, now, scans, collection: None, keys: 0, is_finished: false }

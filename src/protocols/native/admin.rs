@@ -3,7 +3,6 @@
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::protocol::Flow;
 use crate::dispatch::admin::{MemberAction, request_membership_change};
-use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, LOGIN, READ};
@@ -17,7 +16,7 @@ use crate::replica::read_lease::shared::ReadLeaseCommand;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
-use crate::service::users::caller::Principal;
+use crate::service::users::caller::{LoginPath, Principal};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{USERS, user_key};
 use apexkv_client::protocol::{Command as Metric, SCAN_DEFAULT_LIMIT, SCAN_PAGE_BYTES, Status};
@@ -62,10 +61,15 @@ pub(super) fn log_in(
     let format = check.format;
     if !caller.try_log_in(candidate) {
         if !caller.fail_login() {
+            candidate.report_failed_login(LoginPath::Native);
             client.reply(format, Fault::WRONG_SECRET);
             return Ok(Flow::Close);
         }
-        if client.call(protocol, check, candidate)?.status != Status::Ok {
+        let status = client.call(protocol, check, candidate)?.status;
+        if status == Status::Denied {
+            candidate.report_failed_login(LoginPath::Native);
+        }
+        if status != Status::Ok {
             return Ok(Flow::Continue);
         }
         caller.log_in(Arc::clone(candidate));
@@ -132,8 +136,19 @@ pub(super) fn parse_member_request(value: &[u8]) -> Result<MemberAction, Fault> 
 }
 
 /// Runs a MEMBER request. The reply has its progress (0 done, 1 in progress, 2 needs confirmation) and a text.
-pub(super) fn member(node: &NodeContext, action: MemberAction) -> Result<Reply<'static>, Fault> {
-    let (progress, text) = match request_membership_change(node, action)? {
+/// The client repeats the request until it is done, so `last_logged` has the last one in the audit log.
+pub(super) fn member(
+    client: &ConnectedClient,
+    action: MemberAction,
+    last_logged: &mut String,
+) -> Result<Reply<'static>, Fault> {
+    let (act, detail) = action.describe();
+    let verdict = request_membership_change(client.node(), action)?;
+    if matches!(verdict, CommandVerdict::Done(_) | CommandVerdict::Waits(_)) && detail != *last_logged {
+        client.session.caller.principal().audit(act, &detail);
+        *last_logged = detail;
+    }
+    let (progress, text) = match verdict {
         CommandVerdict::Done(text) => (0, text),
         CommandVerdict::Waits(text) | CommandVerdict::Change(_, text) | CommandVerdict::HandOver(_, text) => (1, text),
         CommandVerdict::Asks(text) => (2, text),

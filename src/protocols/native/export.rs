@@ -30,6 +30,8 @@ pub(super) struct OpenExport {
     reader: ExportReader,
     /// The prefixes that the user must still be allowed to read.
     prefixes: Vec<Vec<u8>>,
+    /// The only database of the export, if its user is confined.
+    database: Option<u8>,
     /// Text that is not sent yet, from `unsent_from` on. A line may be longer than a response.
     text: Vec<u8>,
     unsent_from: usize,
@@ -90,7 +92,8 @@ pub(super) fn run(
             "no export is open on this connection: it was read to the end, or too slowly; start another".into()
         ));
     };
-    let permissions = client.session.caller.permissions();
+    let access = client.session.caller.access();
+    let permissions = export.database.map_or(&*access, |database| access.in_database(database));
     if !export.prefixes.iter().all(|prefix| permissions.include(Need::ReadAll(prefix))) {
         return Ok(Err(client.session.caller.principal().denial()));
     }
@@ -112,9 +115,11 @@ fn open(
     prefix: &[u8],
 ) -> Result<Reply<'static>, Fault> {
     let node = &client.host.node;
-    let permissions = client.session.caller.permissions();
+    let access = client.session.caller.access();
+    let permissions = access.at_home();
+    let database = access.confinement();
     let (attached, maker) = node.attached.get().zip(node.backups.maker.get()).ok_or(Fault::NO_LEADER)?;
-    let prefixes = readable(&permissions, prefix);
+    let prefixes = readable(permissions, prefix);
     if prefixes.is_empty() {
         return Err(client.session.caller.principal().denial());
     }
@@ -129,7 +134,7 @@ fn open(
     // The time is read first, so that no TTL is too short.
     let now = values.time.sample();
     let index = PinnedIndex::new(&values.store, prefix, undo_bytes);
-    let is_restricted = prefixes != [prefix];
+    let is_restricted = prefixes != [prefix] || database.is_some();
     let mut reply = index.index.to_le_bytes().to_vec();
     let mut text = Vec::new();
     export::header(&mut text, maker.cluster(), index.index, prefix, is_restricted);
@@ -138,13 +143,15 @@ fn open(
         // are any.
         let quoted: Vec<_> = prefixes.iter().map(|prefix| format!("'{}'", escape(prefix))).collect();
         reply.extend(quoted.join(", ").bytes());
+        reply.extend(database.map_or(String::new(), |database| format!(" in database {database}")).bytes());
     }
-    let reader = ExportReader::new(index, values, now, &prefixes);
+    let reader = ExportReader::new(index, values, now, &prefixes, database);
     let used = Instant::now();
     let prefixes = prefixes.into_iter().map(<[u8]>::to_vec).collect();
     *current = Some(Box::new(OpenExport {
         reader,
         prefixes,
+        database,
         text,
         unsent_from: 0,
         used,

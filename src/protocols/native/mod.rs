@@ -6,6 +6,7 @@
 //! | `parse` | parses and validates requests |
 //! | `commands`, `transaction`, `update` | the commands on keys; TXN; UPDATE |
 //! | `admin`, `backup`, `archive` | logins, users and members; backups; continuous backups |
+//! | `user_changes` | checks, stores and logs a user's record |
 //! | `coordination` | LEASE and SESSION |
 //! | `export` | exports as JSON lines |
 //! | `encode` | encodes replies |
@@ -21,17 +22,19 @@ mod export;
 mod parse;
 mod transaction;
 mod update;
+mod user_changes;
 mod watch;
 
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
-use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
+use crate::connection::protocol::{Activity, Context, Decoded, FirstRequest, Flow, Protocol};
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::blocking::Failure;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
+use crate::protocols::native::archive::ArchiveRequest;
 use crate::protocols::native::backup::OpenBackup;
-use crate::protocols::native::export::OpenExport;
+use crate::protocols::native::export::{ExportRequest, OpenExport};
 use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
 use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::runtime::crash;
@@ -44,6 +47,7 @@ use crate::service::limits::{READ_STEP_BYTES, timeout_ms};
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
+use crate::service::users::audit::Act;
 use apexkv_client::user::Need;
 use std::time::Duration;
 
@@ -68,6 +72,9 @@ pub(crate) struct Native {
     export: Option<Box<OpenExport>>,
     /// Set once the connection is dedicated to watches.
     watches: Option<WatchConnection>,
+    /// See [`admin::member`].
+    last_member_request: String,
+    has_read_changes: bool,
 }
 
 impl Native {
@@ -80,6 +87,10 @@ impl Native {
         let request = |command| Request { action: admin::call(command), format, timeout_ms };
         if let LocalRequest::Login(candidate) = &local {
             return admin::log_in(client, self, candidate, request(&admin::CHECK_LOGIN));
+        }
+        if let LocalRequest::PutUser(call, change) = local {
+            user_changes::store(client, self, Request { action: Action::Call(*call), format, timeout_ms }, &change)?;
+            return Ok(Flow::Continue);
         }
         if let LocalRequest::Coordination(coordination) = local {
             let reply = coordination.run(client, timeout_ms)?;
@@ -104,8 +115,18 @@ impl Native {
         let _step = Step::begin();
         // Ignore errors: a node has few backups and exports, and a refusal would end one.
         let _ = step::cover(Claim::Buffer, part_bytes, LASTING_SHORTAGE);
+        let download = match &local {
+            LocalRequest::OpenBackup => Some((Act::Backup, b"all keys and users".to_vec())),
+            LocalRequest::Export(ExportRequest::Open { prefix }) => {
+                Some((Act::Export, [b"prefix ", &prefix[..]].concat()))
+            }
+            LocalRequest::Archive(ArchiveRequest::Changes { .. }) if !self.has_read_changes => {
+                Some((Act::Archive, b"all changes".to_vec()))
+            }
+            _ => None,
+        };
         let reply = match local {
-            LocalRequest::Member(order) => admin::member(client.node(), order),
+            LocalRequest::Member(order) => admin::member(client, order, &mut self.last_member_request),
             LocalRequest::Export(request) => export::run(&mut self.export, client, request, timeout_ms)?,
             LocalRequest::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
             LocalRequest::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
@@ -114,10 +135,17 @@ impl Native {
                 Err(Failure::Fault(fault)) => Err(fault),
                 Err(Failure::Closed) => return Err(Closed),
             },
-            LocalRequest::Login(_) | LocalRequest::Coordination(_) | LocalRequest::Watch(_) => {
-                unreachable!("these need no admin, and are handled above")
+            LocalRequest::Login(_)
+            | LocalRequest::PutUser(..)
+            | LocalRequest::Coordination(_)
+            | LocalRequest::Watch(_) => {
+                unreachable!("these are handled above")
             }
         };
+        if let Some((act, detail)) = download.filter(|_| reply.is_ok()) {
+            self.has_read_changes |= act == Act::Archive;
+            principal.audit(act, detail);
+        }
         client.reply(format, reply.unwrap_or_else(Into::into));
         Ok(Flow::Continue)
     }
@@ -170,6 +198,14 @@ impl Protocol for Native {
         encode::format(parse::id_so_far(input))
     }
 
+    fn peek_first(&self, input: &[u8]) -> FirstRequest {
+        parse::peek_first(input)
+    }
+
+    fn no_slot(&self, connections_max: usize) -> Fault {
+        no_slot(connections_max)
+    }
+
     fn scope(&self) -> Scope {
         Scope::Redirected
     }
@@ -209,8 +245,12 @@ impl Protocol for Native {
 /// Returns the error for a connection over the connection limit that starts with `head`, or `None` while `head` is too
 /// short.
 pub(crate) fn refusal(head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
-    let text = format!(
+    parse::is_answerable(head)
+        .then(|| encode::format(parse::id_so_far(head)).to_bytes(&no_slot(connections_max).into()))
+}
+
+fn no_slot(connections_max: usize) -> Fault {
+    Fault::overload(format!(
         "this node has no free connection slot for this address (--max-connections {connections_max}); try again later"
-    );
-    parse::is_answerable(head).then(|| encode::format(parse::id_so_far(head)).to_bytes(&Fault::overload(text).into()))
+    ))
 }

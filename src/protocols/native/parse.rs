@@ -1,6 +1,7 @@
 //! Parses requests, and enforces all rules of the protocol on lengths and layout. A request borrows the received bytes.
 
 use crate::connection::protocol::Context;
+use crate::connection::protocol::FirstRequest;
 use crate::dispatch::admin::MemberAction;
 use crate::dispatch::request::Action;
 use crate::keyspace::args::Args;
@@ -15,12 +16,13 @@ use crate::protocols::native::coordination::{Coordination, FENCE};
 use crate::protocols::native::export::ExportRequest;
 use crate::protocols::native::transaction;
 use crate::protocols::native::update::{UPDATE, UpdateOp};
+use crate::protocols::native::user_changes;
 use crate::protocols::native::watch::WatchCommand;
 use crate::replica::permissions::Permissions;
 use crate::runtime::crash;
 use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
-use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
+use crate::service::limits::Limits;
 use crate::service::replies::reply::Reply;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
@@ -28,10 +30,10 @@ use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY, WATCH};
 use apexkv_client::protocol::export::{EXPORT_KEEP, EXPORT_NEXT, EXPORT_OPEN};
 use apexkv_client::protocol::{
-    AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, BACKUP_RECORD, Command, EXTENDED,
+    AUTH_LIST, AUTH_LOGIN, AUTH_OLD_SECRETS, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, BACKUP_RECORD, Command, EXTENDED,
     EXTENDED_REQUEST_HEADER, MAX_PING, REQUEST_HEADER, RequestHeader, request_crc,
 };
-use apexkv_client::user::{Need, ROOT, SECRET_BYTES_MAX, User, check_name};
+use apexkv_client::user::{Need, SECRET_BYTES_MAX, check_name};
 use byteorder::{ByteOrder, LE};
 use smallvec::smallvec;
 use std::sync::Arc;
@@ -70,10 +72,15 @@ pub(super) enum FrameContent<'a> {
 #[derive(Debug)]
 pub(super) enum LocalRequest {
     Login(Arc<Principal>),
+    /// The call that stores a user, and the change in words.
+    PutUser(Box<Call<'static>>, String),
     Member(MemberAction),
     Coordination(Coordination),
     OpenBackup,
-    BackupPart { id: u64, position: u64 },
+    BackupPart {
+        id: u64,
+        position: u64,
+    },
     Archive(ArchiveRequest),
     Export(ExportRequest),
     Watch(WatchCommand),
@@ -102,6 +109,21 @@ pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
     let parse = || parse_content(&header, frame, context);
     let content = context.shared.bans.guard(label, &|| fingerprint(label, frame), parse).flatten();
     Parsed::Frame { content, id, bytes: frame.len(), deadline_ms }
+}
+
+/// See [`Protocol::peek_first`](crate::connection::protocol::Protocol::peek_first).
+pub(super) fn peek_first(input: &[u8]) -> FirstRequest {
+    let Some(header) = RequestHeader::parse(input) else { return FirstRequest::Incomplete };
+    if header.command != Command::Auth as u8 {
+        return FirstRequest::Other;
+    }
+    let Some(fields) = input.get(header.header_bytes()..header.frame_bytes()) else { return FirstRequest::Incomplete };
+    match fields.split_at(header.key_length as usize) {
+        (name, [AUTH_LOGIN, secret @ ..]) => {
+            FirstRequest::Login { name: String::from_utf8_lossy(name).into_owned(), secret: secret.to_vec() }
+        }
+        _ => FirstRequest::Other,
+    }
 }
 
 /// Returns the fingerprint of a complete frame. It leaves out the id, session and deadline, which a retry may change.
@@ -213,7 +235,20 @@ fn parse_content<'a>(
                 FrameContent::Local(LocalRequest::Login(context.caller.candidate(check_name(key)?, secret)?))
             }
             ([AUTH_PUT, rest @ ..], _) if rest.len() >= 8 => {
-                return check_user(key, &rest[8..], context).map(|()| call(&PUT_USER));
+                let change = user_changes::check(key, LE::read_u64(rest), &rest[8..], context)?;
+                match call(&PUT_USER) {
+                    FrameContent::Action(Action::Call(call)) => {
+                        FrameContent::Local(LocalRequest::PutUser(Box::new(call.to_static()), change))
+                    }
+                    other => return Ok(other),
+                }
+            }
+            ([AUTH_OLD_SECRETS], []) if !context.caller.permissions().include(Need::Admin) => {
+                return Err(context.caller.principal().denial());
+            }
+            ([AUTH_OLD_SECRETS], []) => {
+                let report = context.users.old_secret_report(context.cluster.facts().uptime);
+                FrameContent::Action(Action::Done(Reply::bytes(report.to_string())))
             }
             ([AUTH_LIST, rest @ ..], []) if rest.len() >= 4 => return Ok(call(&LIST_USERS)),
             _ => {
@@ -297,36 +332,6 @@ fn check_peek(key: &[u8], value: &[u8]) -> Result<(), Fault> {
             Ok(())
         }
     }
-}
-
-/// Checks the record that is to be stored for a user.
-fn check_user(name: &[u8], record: &[u8], context: &Context<'_>) -> Result<(), Fault> {
-    let name = check_name(name)?;
-    if name == ROOT {
-        return Err("root has no record: its secret is a file of each node".into());
-    }
-    if record.len() > USER_RECORD_BYTES_MAX {
-        return Err(format!(
-            "a user record has at most {USER_RECORD_BYTES_MAX} bytes, this one {}: use fewer permissions",
-            record.len()
-        )
-        .into());
-    }
-    let user = User::decode(record);
-    if user.is_none() && !record.is_empty() {
-        return Err("the user record has an unknown format; use a newer client, or the client of this release".into());
-    }
-    if !context.users.may_store(name, &user.unwrap_or_default()) {
-        return Err(
-            "the first user must be an admin with a secret: without one, no further user could be made; add --admin"
-                .into(),
-        );
-    }
-    if context.caller.permissions().include(Need::Admin) {
-        let what = if record.is_empty() { "remove" } else { "store" };
-        log::info!(target: "users", "{:?} asks to {what} the user {name}", context.caller.principal());
-    }
-    Ok(())
 }
 
 fn parse_backup(value: &[u8]) -> Result<LocalRequest, Fault> {

@@ -261,7 +261,7 @@ impl WatchConnection {
         // The messages keep their memory reserved until the reply queue is charged.
         let mut messages = Vec::new();
         let has_more = loop {
-            let Some(message) = self.stream.next(began, &|need| caller.permissions().include(need)) else {
+            let Some(message) = self.stream.next(began, &|need| caller.access().in_database(0).include(need)) else {
                 break false;
             };
             let format = ReplyFormat { tag: message.id, ..self.format };

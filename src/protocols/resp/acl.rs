@@ -10,7 +10,7 @@ use crate::service::replies::format::unreadable;
 use crate::service::replies::reply::Reply;
 use crate::service::users::identity::DEFAULT;
 use crate::storage::files::reserved::USERS;
-use apexkv_client::user::{Grant, ROOT, User};
+use apexkv_client::user::{Account, Grant, ROOT, User};
 use std::collections::BTreeMap;
 
 const HELP: [&str; 5] = [
@@ -33,10 +33,10 @@ pub(super) fn command(_: &mut RespState, context: &Context<'_>, args: &Args<'_>)
     })
 }
 
-fn users(context: &Context<'_>) -> Result<BTreeMap<String, User>, Fault> {
+fn users(context: &Context<'_>) -> Result<BTreeMap<String, Account>, Fault> {
     require_admin(context)?;
     let values = context.values.ok_or(Fault::NO_LEADER)?;
-    let admin = User { admin: true, ..User::default() };
+    let admin = Account::from(User { admin: true, ..User::default() });
     let mut users = BTreeMap::new();
     if context.users.has_root() {
         users.insert(ROOT.to_owned(), admin);
@@ -47,21 +47,23 @@ fn users(context: &Context<'_>) -> Result<BTreeMap<String, User>, Fault> {
         let mut record = Vec::new();
         values.read(&key, &located, 0..located.value_bytes, &mut record).map_err(|error| unreadable(&error))?;
         // A removed user leaves an empty record.
-        if let Some(user) = User::decode(&record) {
+        if let Some(user) = Account::decode(&record) {
             users.insert(String::from_utf8_lossy(&key[USERS.len()..]).into_owned(), user);
         }
     }
     Ok(users)
 }
 
-fn rules(name: &str, user: &User) -> String {
+fn rules(name: &str, account: &Account) -> String {
+    let user = account.user();
     let switch = if user.disabled { "off" } else { "on" };
     let password = if name == DEFAULT && user.secrets.is_empty() { " nopass" } else { "" };
     if user.admin {
         return format!("user {name} {switch}{password} ~* &* +@all");
     }
     let grants: String = user.grants.iter().map(patterns).collect();
-    format!("user {name} {switch}{password}{grants} +@all -@admin")
+    let database = account.database().map_or(String::new(), |database| format!(" db={database}"));
+    format!("user {name} {switch}{password}{grants}{database} +@all -@admin")
 }
 
 /// A grant covers keys and channels.

@@ -15,6 +15,7 @@ use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::service::session::SocketAddresses;
+use crate::service::users::audit::Act;
 use crate::service::users::caller::Caller;
 use crate::service::users::identity::DEFAULT;
 use crate::storage::files::feature::Feature;
@@ -149,12 +150,15 @@ impl Client {
         self.details.is_subscriber()
     }
 
-    /// Only LIST names the proxy, because some libraries refuse unknown fields in CLIENT INFO.
+    /// Only LIST names the proxy and an old secret, because some libraries refuse unknown fields in CLIENT INFO.
     fn listed_line(&self) -> String {
-        match &self.details.proxy {
-            Some(proxy) => format!("{} proxy={proxy}\n", self.line().trim_end()),
-            None => self.line(),
-        }
+        let proxy = self.details.proxy.as_ref().map_or(String::new(), |proxy| format!(" proxy={proxy}"));
+        let secret = if self.record.session.caller.principal().uses_old_secret() { " secret=old" } else { "" };
+        format!(
+            "{}{proxy}{secret}
+",
+            self.line().trim_end()
+        )
     }
 
     /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning
@@ -351,6 +355,11 @@ fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Comman
         3 => Reply::OK,
         _ => Reply::count(clients.len()),
     };
+    if let Some(first) = clients.first() {
+        let detail =
+            format!("{} connections, the first of {} from {}", clients.len(), first.user, first.addresses()[0]);
+        context.caller.principal().audit(Act::ClientKill, detail);
+    }
     for client in clients {
         if client.id() == own_id {
             state.local = Some(LocalCommand::Close(reply.clone()));

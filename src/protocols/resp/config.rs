@@ -22,6 +22,7 @@ use crate::service::limits::Limits;
 use crate::service::reads::glob::Glob;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
+use crate::service::users::audit::Act;
 use crate::storage::files::reserved::DATABASE_COUNT;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -157,6 +158,11 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
         if fixed.as_bytes() != value {
             return Err(set_failed(&name, "can't set immutable config").into());
         }
+    }
+    for (name, number) in
+        encodings.iter().map(|(name, number)| (*name, *number)).chain(slow_threshold.map(|us| (SLOW_THRESHOLD, us)))
+    {
+        context.caller.principal().audit(Act::Config, format!("{name} {number}"));
     }
     state.node.encodings.lock().extend(encodings);
     if let Some(microseconds) = slow_threshold {

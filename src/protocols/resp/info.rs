@@ -267,7 +267,12 @@ fn keyspace(facts: &NodeInfo, context: &Context<'_>) -> String {
         format!("db{database}:keys={keys},expires={expiring},avg_ttl={mean_ttl}{hashes}\r\n")
     };
     let Some(values) = context.values else { return String::new() };
-    values.store.keyspace().into_iter().enumerate().filter(|(_, stats)| stats.keys > 0).map(line).collect()
+    let access = context.caller.access();
+    // A follower also lets a client through whose user it does not know yet.
+    let may_see =
+        |database| access.include(Need::User) && access.confinement().is_none_or(|own| usize::from(own) == database);
+    let databases = values.store.keyspace().into_iter().enumerate();
+    databases.filter(|(database, stats)| stats.keys > 0 && may_see(*database)).map(line).collect()
 }
 
 #[cfg(test)]

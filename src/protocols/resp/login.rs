@@ -4,21 +4,23 @@ use crate::commands::connection::{CHECK_LOGIN, login_without_users};
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::parse_integer;
 use crate::connection::client::ConnectedClient;
-use crate::connection::protocol::{Context, Flow};
+use crate::connection::protocol::{Context, FirstRequest, Flow};
 use crate::dispatch::pipeline::Scope;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info::redis_version;
-use crate::protocols::resp::parse::request_of;
+use crate::protocols::resp::parse::{ParseProgress, Split, request_of, split};
 use crate::protocols::resp::revocation::RevocationCheck;
 use crate::protocols::resp::state::{LocalCommand, Login, Relay, ReplyMode, RespState, printable};
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
-use crate::service::users::caller::Principal;
+use crate::service::users::caller::{LoginPath, Principal};
+use crate::service::users::identity::DEFAULT;
 use apexkv_client::protocol::Status;
+use apexkv_client::user::SECRET_BYTES_MAX;
 use std::sync::Arc;
 
 /// Returns the principal that this login would give, or `None` if the cluster has no users and the login has no effect.
@@ -36,6 +38,22 @@ fn candidate(
     }
     let name = name.map_or("default".into(), |name| String::from_utf8_lossy(&name[..name.len().min(128)]));
     Ok(Some(context.caller.candidate(&name, secret)?))
+}
+
+/// See [`Protocol::peek_first`](crate::connection::protocol::Protocol::peek_first).
+pub(super) fn peek_first(input: &[u8]) -> FirstRequest {
+    let args = match split(input, &mut ParseProgress::default(), SECRET_BYTES_MAX) {
+        Split::Args(args, _) => args,
+        Split::Incomplete(_) => return FirstRequest::Incomplete,
+        Split::Nothing(_) | Split::Fault(_) => return FirstRequest::Other,
+    };
+    let (name, secret) = match args.len() {
+        2 if args.is(0, "AUTH") => (DEFAULT.into(), &args[1]),
+        3 if args.is(0, "AUTH") => (args.text(1), &args[2]),
+        5.. if args.is(0, "HELLO") && args.is(2, "AUTH") => (args.text(3), &args[4]),
+        _ => return FirstRequest::Other,
+    };
+    FirstRequest::Login { name: name.into_owned(), secret: secret.to_vec() }
 }
 
 pub(super) fn auth(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
@@ -127,6 +145,9 @@ pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login:
         let status = state.call(client, check, &login.candidate)?.status;
         if status != Status::Ok {
             let is_wrong = status == Status::Denied || !is_remote;
+            if is_wrong {
+                login.candidate.report_failed_login(LoginPath::Redis);
+            }
             let may_try_again = if is_wrong { caller.fail_login() } else { true };
             return Ok(if may_try_again { Flow::Continue } else { Flow::Close });
         }

@@ -61,7 +61,7 @@ use crate::commands::blocking::Awaited;
 use crate::commands::{self, scripting};
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
-use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
+use crate::connection::protocol::{Activity, Context, Decoded, FirstRequest, Flow, Protocol};
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
@@ -306,7 +306,9 @@ impl Resp {
             LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
             LocalCommand::FlushScripts(call) => {
                 let principal = client.session.caller.principal();
-                if state.call(client, call, &principal)?.status == Status::Ok {
+                if state.call(client, call, &principal)?.status == Status::Ok
+                    && principal.access().confinement().is_none()
+                {
                     client.node().shared.scripts.clear();
                 }
             }
@@ -396,6 +398,14 @@ impl Protocol for Resp {
 
     fn format_of(&self, _: &[u8]) -> ReplyFormat {
         self.state.format()
+    }
+
+    fn peek_first(&self, input: &[u8]) -> FirstRequest {
+        login::peek_first(input)
+    }
+
+    fn no_slot(&self, _: usize) -> Fault {
+        "max number of clients reached".into()
     }
 
     fn scope(&self) -> Scope {

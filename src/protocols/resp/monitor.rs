@@ -12,6 +12,7 @@ use crate::service::replies::format::Encoded;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::session::{ClientSession, SharedState};
+use crate::service::users::audit::Act;
 
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     require_admin(context)?;
@@ -28,6 +29,7 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient) -> Result
     let ClientSession { caller, replies, .. } = &client.session;
     let slot = replies.reserve_slot();
     state.monitoring.get_or_insert_with(|| client.node().shared.monitors.add(caller, replies));
+    caller.principal().audit(Act::Monitor, "the commands of this node");
     state.publish();
     let mut reply = Encoded::default();
     reply.push(state.format(), &Reply::OK);

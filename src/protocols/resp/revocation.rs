@@ -38,8 +38,7 @@ impl RevocationCheck {
             return Ok(false);
         }
         let principal = client.session.caller.principal();
-        let is_deaf =
-            || subscriptions.is_some_and(|subscriptions| !subscriptions.are_permitted(&principal.permissions()));
+        let is_deaf = || subscriptions.is_some_and(|subscriptions| !subscriptions.are_permitted(&principal.access()));
         // An anonymous client may be about to log in.
         let has_lost_login = principal.identity.name().is_some() && !principal.permissions().include(Need::User);
         if !has_lost_login && !is_deaf() {

@@ -72,10 +72,10 @@ fn as_command(SlowEntry { id, at, took, request, client, .. }: SlowEntry) -> Slo
     };
     let failure = request.failure.map(|failure| format!("({failure})"));
     let words = [kind.to_owned(), request.key.to_string(), size].into_iter().chain(failure);
-    SlowCommand { id, at, took, args: words.map(String::into_bytes).collect(), client }
+    SlowCommand { id, at, took, args: words.map(String::into_bytes).collect(), client, user: None }
 }
 
-fn describe(SlowCommand { id, at, took, args, client }: SlowCommand) -> Reply<'static> {
+fn describe(SlowCommand { id, at, took, args, client, .. }: SlowCommand) -> Reply<'static> {
     let seconds = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     Reply::Array(vec![
         Reply::Int(id as i64),

@@ -251,8 +251,8 @@ fn check_permissions(client: &ConnectedClient, kind: SubscriptionKind, names: &[
     {
         return Err(Fault::coded(NO_ROOT_SECRET));
     }
-    let permissions = caller.permissions();
-    let is_allowed = names.iter().all(|name| kind.is_permitted(name, &permissions));
+    let access = caller.access();
+    let is_allowed = names.iter().all(|name| kind.is_permitted(name, &access));
     if is_allowed { Ok(()) } else { Err(Fault::FORBIDDEN_CHANNEL) }
 }
 

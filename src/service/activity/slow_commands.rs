@@ -3,8 +3,10 @@
 use crate::runtime::slow::{self, ClientLabel, KEPT_MAX};
 use crate::service::activity::shown::{ShownLimits, shown};
 use crate::service::replies::reply_queue::ReplyQueue;
+use crate::service::users::caller::Principal;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
@@ -19,6 +21,7 @@ pub(crate) struct SlowCommand {
     pub(crate) took: Duration,
     pub(crate) args: Vec<Vec<u8>>,
     pub(crate) client: ClientLabel,
+    pub(crate) user: Option<String>,
 }
 
 pub(crate) struct SlowCommands {
@@ -36,7 +39,13 @@ impl Default for SlowCommands {
 
 impl SlowCommands {
     /// Keeps a run of a command if it was slow.
-    pub(crate) fn note<'a>(&self, took: Duration, args: impl ExactSizeIterator<Item = &'a [u8]>, client: &ReplyQueue) {
+    pub(crate) fn note<'a>(
+        &self,
+        took: Duration,
+        args: impl ExactSizeIterator<Item = &'a [u8]>,
+        client: &ReplyQueue,
+        principal: Option<&Arc<Principal>>,
+    ) {
         let is_slow = u128::try_from(self.threshold_us.load(Relaxed)).is_ok_and(|limit| took.as_micros() >= limit);
         if !is_slow {
             return;
@@ -50,8 +59,9 @@ impl SlowCommands {
             Some((_, of_same_batch)) => of_same_batch.client.clone(),
             None => slow::forwarded_label(request).unwrap_or_else(|| client.label.lock().clone()),
         };
+        let user = principal.map(|principal| principal.user_name().to_owned());
         recent.truncate(KEPT_MAX - 1);
-        recent.push_front((request, SlowCommand { id, at: SystemTime::now(), took, args, client: label }));
+        recent.push_front((request, SlowCommand { id, at: SystemTime::now(), took, args, client: label, user }));
     }
 
     /// Takes the answer of the node that has forwarded a batch.

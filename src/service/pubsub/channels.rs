@@ -1,17 +1,17 @@
 //! The subscribers of each channel, on this node and on others.
 
 use crate::raft::NodeId;
-use crate::replica::permissions::Permissions;
 use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription, replay};
 use crate::service::pubsub::events::EventPublisher;
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
-use crate::service::pubsub::keyspace::{are_events_enabled, need_to_subscribe};
+use crate::service::pubsub::keyspace::{are_events_enabled, may_subscribe};
+use crate::service::pubsub::names::TopicName;
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
 use crate::service::pubsub::patterns::{PatternTail, visit_candidates};
-use crate::service::pubsub::shard::shard_name;
 use crate::service::reads::glob::Glob;
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::values::Values;
+use crate::service::users::access::Access;
 use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
 use std::cell::LazyCell;
@@ -132,11 +132,12 @@ impl Channels {
         if let Some(topic) = named {
             matches.push((None, topic));
         }
-        if shard_name(channel).is_some() {
+        let TopicName { space, is_shard, .. } = TopicName::parse(channel);
+        if is_shard {
             return matches;
         }
         visit_candidates(&patterns, channel, |name, topic, rest| {
-            if topic.pattern.as_ref().is_some_and(|tail| tail.matches(rest)) {
+            if TopicName::parse(name).space == space && topic.pattern.as_ref().is_some_and(|tail| tail.matches(rest)) {
                 matches.push((Some(name.into()), Arc::clone(topic)));
             }
         });
@@ -303,22 +304,21 @@ impl Channels {
     }
 
     /// Returns the channels, or the shard channels, that have subscribers, match `pattern`, and to which a client with
-    /// `permissions` may subscribe. `charge` gets the bytes that each adds to the list, and may stop the listing.
+    /// `access` may subscribe. `charge` gets the bytes that each adds to the list, and may stop the listing.
     pub(crate) fn names<E>(
         &self,
         pattern: &[u8],
         of_shard: bool,
-        permissions: &Permissions,
+        access: &Access,
         mut charge: impl FnMut(usize) -> Result<(), E>,
     ) -> Result<Vec<Box<[u8]>>, E> {
         let channels = Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]);
         let pattern = Glob::new(pattern);
         let mut names = Vec::new();
         for channel in channels.keys() {
-            let name = shard_name(channel).unwrap_or(channel);
-            let is_listed = shard_name(channel).is_some() == of_shard
-                && permissions.include(need_to_subscribe(channel, false))
-                && pattern.matches(name);
+            let topic = TopicName::parse(channel);
+            let name = topic.name;
+            let is_listed = topic.is_shard == of_shard && may_subscribe(access, topic, false) && pattern.matches(name);
             charge(if is_listed { LISTED_NAME_OVERHEAD + name.len() } else { 0 })?;
             if is_listed {
                 names.push(name.into());
@@ -341,10 +341,10 @@ impl Channels {
         self.tables.lock().topics[TopicKind::Pattern as usize].len()
     }
 
-    /// Counts the patterns that have subscribers, and to which a client with `permissions` may subscribe.
-    pub(crate) fn patterns_for(&self, permissions: &Permissions) -> usize {
+    /// Counts the patterns that have subscribers, and to which a client with `access` may subscribe.
+    pub(crate) fn patterns_for(&self, access: &Access) -> usize {
         let patterns = Arc::clone(&self.tables.lock().topics[TopicKind::Pattern as usize]);
-        patterns.keys().filter(|pattern| permissions.include(need_to_subscribe(pattern, true))).count()
+        patterns.keys().filter(|pattern| may_subscribe(access, TopicName::parse(pattern), true)).count()
     }
 
     pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscription: LocalSubscription) {

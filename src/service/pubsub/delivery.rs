@@ -2,9 +2,9 @@
 
 use crate::runtime::grants::audit;
 use crate::service::pubsub::feed::Subscriber;
-use crate::service::pubsub::keyspace::{may_match_events, need_to_receive};
+use crate::service::pubsub::keyspace::{may_match_events, may_receive};
+use crate::service::pubsub::names::TopicName;
 use crate::service::pubsub::path::StreamPosition;
-use crate::service::pubsub::shard::shard_name;
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::unsent_messages::SharedMessage;
@@ -46,7 +46,7 @@ pub(super) fn replay<'a>(
     let mut encoded = BTreeMap::new();
     for LocalSubscription { subscriber, format, .. } in subscriptions {
         let Subscriber { replies, caller: Some(client) } = &**subscriber else { continue };
-        if client.permissions().include(need_to_receive(message.channel, message.payload)) {
+        if may_receive(&client.access(), TopicName::parse(message.channel), message.payload) {
             let shared = encoded.entry(format.tag).or_insert_with(|| {
                 // As in a live delivery, one thread encodes a message, and then charges it to the message share.
                 audit::extend(3 * (message.channel.len() + message.payload.len()));
@@ -63,10 +63,10 @@ impl LocalSubscription {
     }
 
     /// False if the path has changed, so that earlier messages may be missing.
-    fn expects(&self, carrier: Carrier, channel: &[u8]) -> bool {
+    fn expects(&self, carrier: Carrier, channel: TopicName<'_>) -> bool {
         let path = self.start.path;
         match carrier {
-            Carrier::Feed => !path.is_logged || may_match_events(channel, false),
+            Carrier::Feed => !path.is_logged || (!channel.is_shard && may_match_events(channel.name, false)),
             Carrier::Log(position) => path.is_logged && position.path <= path,
         }
     }
@@ -97,17 +97,18 @@ impl Delivery {
         ChannelMessage { channel, payload }: ChannelMessage<'_>,
         carrier: Carrier,
     ) {
-        let need = need_to_receive(channel, payload);
+        let topic = TopicName::parse(channel);
         let message = push_of(pattern, ChannelMessage { channel, payload });
         // The message may be large: it is encoded once for each protocol version.
         let mut encoded = BTreeMap::new();
         for (id, subscription) in subscriptions {
             let LocalSubscription { subscriber, format, .. } = &**subscription;
-            let is_allowed = || subscriber.caller.as_ref().is_none_or(|caller| caller.permissions().include(need));
+            let is_allowed =
+                || subscriber.caller.as_ref().is_none_or(|caller| may_receive(&caller.access(), topic, payload));
             if self.closed.contains(id) || subscription.is_newer_than(carrier) || !is_allowed() {
                 continue;
             }
-            if !subscription.expects(carrier, channel) {
+            if !subscription.expects(carrier, topic) {
                 subscriber.close();
                 continue;
             }
@@ -154,10 +155,11 @@ impl Drop for Delivery {
 }
 
 fn push_of<'a>(pattern: Option<&'a [u8]>, ChannelMessage { channel, payload }: ChannelMessage<'a>) -> Reply<'a> {
-    let parts: &[&[u8]] = match (pattern, shard_name(channel)) {
-        (Some(pattern), _) => &[b"pmessage", pattern, channel, payload],
-        (None, Some(name)) => &[b"smessage", name, payload],
-        (None, None) => &[b"message", channel, payload],
+    let TopicName { is_shard, name, .. } = TopicName::parse(channel);
+    let parts: &[&[u8]] = match (pattern, is_shard) {
+        (Some(pattern), _) => &[b"pmessage", TopicName::parse(pattern).name, name, payload],
+        (None, true) => &[b"smessage", name, payload],
+        (None, false) => &[b"message", name, payload],
     };
     Reply::Push(parts.iter().map(|part| Reply::Bytes((*part).into())).collect())
 }

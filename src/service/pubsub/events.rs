@@ -18,6 +18,7 @@
 use crate::service::limits::CHANNEL_BYTES_MAX;
 use crate::service::pubsub::delivery::ChannelMessage;
 use crate::service::pubsub::keyspace::{EventSettings, KEYEVENT, KEYSPACE, channel};
+use crate::service::pubsub::names::TopicName;
 use crate::service::replies::values::Values;
 use crate::storage::files::event_list::{EventClass, KeyEvent, events_in};
 use crate::storage::files::expiry_field::ExpiryTime;
@@ -91,8 +92,13 @@ impl Emitter<'_> {
             return;
         }
         let send = |channel: Vec<u8>, payload| {
-            if channel.len() <= CHANNEL_BYTES_MAX {
-                (self.send)(ChannelMessage { channel: &channel, payload });
+            if channel.len() > CHANNEL_BYTES_MAX {
+                return;
+            }
+            (self.send)(ChannelMessage { channel: &channel, payload });
+            if database > 0 {
+                let of_confined_users = TopicName { space: database, is_shard: false, name: &channel };
+                (self.send)(ChannelMessage { channel: &of_confined_users.stored(), payload });
             }
         };
         if self.settings.has(b'K') {

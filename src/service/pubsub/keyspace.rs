@@ -2,11 +2,13 @@
 //! `__keyevent@DB__:EVENT`, whose message is the key. Any other message needs permission to read its channel; these
 //! need permission to read the key.
 
-use crate::service::pubsub::shard::shard_name;
+use crate::replica::permissions::Permissions;
+use crate::service::pubsub::names::TopicName;
 use crate::service::reads::glob::literal_prefix;
 use crate::service::replies::values::Values;
 use crate::service::tracking::INVALIDATIONS_CHANNEL;
-use crate::storage::files::reserved::{EVENT_CLASSES, EVENT_NAMES};
+use crate::service::users::access::Access;
+use crate::storage::files::reserved::{EVENT_CLASSES, EVENT_NAMES, is_reserved};
 use apexkv_client::user::Need;
 
 /// The name of the cluster setting that enables them.
@@ -78,30 +80,55 @@ pub(super) fn may_match_events(name: &[u8], is_pattern: bool) -> bool {
     may_match(KEYSPACE.as_bytes()) || may_match(KEYEVENT.as_bytes())
 }
 
-/// Returns the key or the event, if the channel is of this kind.
-fn subject<'a>(kind: &str, channel: &'a [u8]) -> Option<&'a [u8]> {
-    let rest = channel.strip_prefix(kind.as_bytes())?;
-    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    rest[digits..].strip_prefix(b"__:")
+/// Returns the database, and the key or the event, if the channel is of this kind.
+fn subject<'a>(kind: &str, topic: TopicName<'a>) -> Option<(u8, &'a [u8])> {
+    let rest = topic.name.strip_prefix(kind.as_bytes()).filter(|_| !topic.is_shard)?;
+    let (digits, rest) = rest.split_at(rest.iter().take_while(|byte| byte.is_ascii_digit()).count());
+    let database = str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok()).unwrap_or(u8::MAX);
+    Some((database, rest.strip_prefix(b"__:")?))
 }
 
-pub(super) fn need_to_receive<'a>(channel: &'a [u8], payload: &'a [u8]) -> Need<'a> {
-    if let Some(key) = subject(KEYSPACE, channel) {
+/// Returns the permissions that decide about a name, unless the name is outside the client's space.
+fn permissions_for<'a>(access: &'a Access, topic: TopicName<'_>) -> Option<&'a Permissions> {
+    if access.confinement().is_none() {
+        return (topic.space == 0).then_some(access);
+    }
+    // A reserved name could stand for a name of another space.
+    if topic.space != access.space() || is_reserved(topic.name) {
+        return None;
+    }
+    Some(match subject(KEYSPACE, topic).or_else(|| subject(KEYEVENT, topic)) {
+        Some((database, _)) => access.in_database(database),
+        None => access.at_home(),
+    })
+}
+
+fn need_to_receive<'a>(topic: TopicName<'a>, payload: &'a [u8]) -> Need<'a> {
+    if let Some((_, key)) = subject(KEYSPACE, topic) {
         Need::Read(key)
-    } else if subject(KEYEVENT, channel).is_some() {
+    } else if subject(KEYEVENT, topic).is_some() {
         Need::Read(payload)
     } else {
-        Need::Read(shard_name(channel).unwrap_or(channel))
+        Need::Read(topic.name)
     }
+}
+
+pub(super) fn may_receive(access: &Access, topic: TopicName<'_>, payload: &[u8]) -> bool {
+    permissions_for(access, topic).is_some_and(|permissions| permissions.include(need_to_receive(topic, payload)))
+}
+
+pub(crate) fn may_publish(access: &Access, topic: TopicName<'_>) -> bool {
+    permissions_for(access, topic).is_some_and(|permissions| permissions.include(Need::Write(topic.name)))
 }
 
 /// Any user may subscribe to notifications about many keys, and gets those about the keys that it may read.
-pub(crate) fn need_to_subscribe(name: &[u8], is_pattern: bool) -> Need<'_> {
-    if is_pattern {
-        if name.starts_with(COMMON_PREFIX) { Need::User } else { Need::ReadAll(literal_prefix(name)) }
-    } else if subject(KEYEVENT, name).is_some() || name == INVALIDATIONS_CHANNEL {
+pub(crate) fn may_subscribe(access: &Access, topic: TopicName<'_>, is_pattern: bool) -> bool {
+    let need = if is_pattern {
+        if topic.name.starts_with(COMMON_PREFIX) { Need::User } else { Need::ReadAll(literal_prefix(topic.name)) }
+    } else if subject(KEYEVENT, topic).is_some() || (topic.name == INVALIDATIONS_CHANNEL && !topic.is_shard) {
         Need::User
     } else {
-        need_to_receive(name, &[])
-    }
+        need_to_receive(topic, &[])
+    };
+    permissions_for(access, topic).is_some_and(|permissions| permissions.include(need))
 }

@@ -9,9 +9,9 @@
 //! | `events` | the keyspace notifications of an entry |
 //! | `feed` | which leader sends the feed, and which subscribers survive a leader change |
 //! | `keyspace` | the channels of keyspace notifications, and the permissions for all channels |
+//! | `names` | the stored names of shard channels, and of the channels of confined users |
 //! | `path` | whether messages take the log or the feed |
 //! | `patterns` | which patterns match a channel |
-//! | `shard` | the channels of SSUBSCRIBE |
 //! | `subscriptions` | the subscriptions of one connection |
 
 mod channels;
@@ -19,17 +19,17 @@ mod delivery;
 mod events;
 mod feed;
 pub(crate) mod keyspace;
+mod names;
 mod path;
 mod patterns;
-mod shard;
 mod subscriptions;
 
 pub(crate) use channels::{Channels, RemoteNode, TopicKind, Voter};
 pub(crate) use delivery::ChannelMessage;
 pub(crate) use events::{EventPublisher, EventReplay, Leadership};
 pub(crate) use feed::{Leader, Subscriber};
+pub(crate) use names::TopicName;
 pub(crate) use path::{MessagePath, REPLICATION_SETTING, StreamPosition};
-pub(crate) use shard::{shard_channel, shard_name};
 pub(crate) use subscriptions::{SubscriptionKind, Subscriptions};
 
 #[cfg(test)]

@@ -1,18 +1,17 @@
 //! The subscriptions of one connection, and their limits.
 
-use crate::replica::permissions::Permissions;
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
 use crate::service::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTION_OVERHEAD};
 use crate::service::pubsub::channels::{Channels, TopicKind};
 use crate::service::pubsub::delivery::LocalSubscription;
 use crate::service::pubsub::feed::{FeedUse, Leader, Subscriber};
-use crate::service::pubsub::keyspace::{may_match_events, need_to_subscribe};
+use crate::service::pubsub::keyspace::{may_match_events, may_subscribe};
+use crate::service::pubsub::names::TopicName;
 use crate::service::pubsub::path::StreamPosition;
 use crate::service::pubsub::patterns::PatternTail;
-use crate::service::pubsub::shard::{shard_channel, shard_name};
 use crate::service::replies::format::ReplyFormat;
-use std::borrow::Cow;
+use crate::service::users::access::Access;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -34,12 +33,12 @@ impl SubscriptionKind {
         if self == Self::Pattern { TopicKind::Pattern } else { TopicKind::Channel }
     }
 
-    pub(crate) fn is_permitted(self, name: &[u8], permissions: &Permissions) -> bool {
-        permissions.include(need_to_subscribe(&self.topic_name(name), self == Self::Pattern))
+    pub(crate) fn is_permitted(self, name: &[u8], access: &Access) -> bool {
+        may_subscribe(access, self.topic(access.space(), name), self == Self::Pattern)
     }
 
-    pub(crate) fn topic_name(self, name: &[u8]) -> Cow<'_, [u8]> {
-        if self == Self::ShardChannel { shard_channel(name).into() } else { name.into() }
+    fn topic(self, space: u8, name: &[u8]) -> TopicName<'_> {
+        TopicName { space, is_shard: self == Self::ShardChannel, name }
     }
 }
 
@@ -49,6 +48,8 @@ pub(crate) struct Subscriptions {
     subscriber: Arc<Subscriber>,
     /// Indexed by [`SubscriptionKind`].
     names: [BTreeSet<Box<[u8]>>; 3],
+    /// The space of the client when it made the first of them.
+    space: u8,
     memory: Reservation,
     /// The most that any subscription has used since there was none.
     feed_use: FeedUse,
@@ -61,6 +62,7 @@ impl Subscriptions {
             channels,
             subscriber: Arc::new(subscriber),
             names: Default::default(),
+            space: 0,
             memory,
             feed_use: FeedUse::Nothing,
         }
@@ -88,9 +90,12 @@ impl Subscriptions {
         self.names[kind as usize].contains(name)
     }
 
-    pub(crate) fn are_permitted(&self, permissions: &Permissions) -> bool {
-        let mut kinds = SubscriptionKind::ALL.into_iter();
-        kinds.all(|kind| self.names[kind as usize].iter().all(|name| kind.is_permitted(name, permissions)))
+    pub(crate) fn are_permitted(&self, access: &Access) -> bool {
+        let is_permitted =
+            |kind: SubscriptionKind, name: &[u8]| self.space == access.space() && kind.is_permitted(name, access);
+        SubscriptionKind::ALL
+            .into_iter()
+            .all(|kind| self.names[kind as usize].iter().all(|name| is_permitted(kind, name)))
     }
 
     /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. The messages after `start`
@@ -103,6 +108,9 @@ impl Subscriptions {
         start: StreamPosition,
     ) -> Result<Vec<usize>, Fault> {
         self.reserve(kind, names)?;
+        if self.count() == 0 {
+            self.space = self.subscriber.caller.as_ref().map_or(0, |caller| caller.access().space());
+        }
         let mut counts = Vec::with_capacity(names.len());
         for name in names {
             let is_new = self.names[kind as usize].insert(name.clone());
@@ -110,7 +118,7 @@ impl Subscriptions {
                 self.feed_use = self.feed_use.max(feed_use(kind, name, start));
                 self.channels.add(
                     kind.topic_kind(),
-                    &kind.topic_name(name),
+                    &kind.topic(self.space, name).stored(),
                     LocalSubscription { subscriber: Arc::clone(&self.subscriber), format, start },
                 );
             }
@@ -129,7 +137,7 @@ impl Subscriptions {
             if name.len() > CHANNEL_BYTES_MAX {
                 return Err(format!("the name has {} bytes; the limit is {CHANNEL_BYTES_MAX}", name.len()).into());
             }
-            if kind == SubscriptionKind::Channel && shard_name(name).is_some() {
+            if kind == SubscriptionKind::Channel && TopicName::parse(name).name != &**name {
                 return Err("this name belongs to a shard channel; use SSUBSCRIBE".into());
             }
             let is_new = seen.insert(name);
@@ -169,7 +177,12 @@ impl Subscriptions {
     pub(crate) fn reformat(&self, format: ReplyFormat) {
         for kind in SubscriptionKind::ALL {
             for name in &self.names[kind as usize] {
-                self.channels.set_format(kind.topic_kind(), &kind.topic_name(name), &self.subscriber, format);
+                self.channels.set_format(
+                    kind.topic_kind(),
+                    &kind.topic(self.space, name).stored(),
+                    &self.subscriber,
+                    format,
+                );
             }
         }
     }
@@ -188,7 +201,7 @@ impl Subscriptions {
     pub(crate) fn remove(&mut self, kind: SubscriptionKind, name: &[u8]) {
         if self.names[kind as usize].remove(name) {
             self.memory.resize(self.memory.bytes() - memory_of(kind, name));
-            self.channels.remove(kind.topic_kind(), &kind.topic_name(name), &self.subscriber);
+            self.channels.remove(kind.topic_kind(), &kind.topic(self.space, name).stored(), &self.subscriber);
             if self.count() == 0 {
                 self.channels.feed.forget(&self.subscriber);
                 self.feed_use = FeedUse::Nothing;

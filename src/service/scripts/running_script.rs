@@ -6,6 +6,8 @@
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::scripts::long_work::LONG_WORK;
+use crate::service::users::access::Access;
+use crate::service::users::caller::Principal;
 use apexkv_client::user::Need;
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
@@ -16,6 +18,7 @@ use std::time::{Duration, Instant};
 const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 const NOT_OWNER: &str = "NOPERM the script belongs to another user; only that user or an admin may kill it";
 const KILLED: &str = "Script killed by user with SCRIPT KILL; nothing was written";
+const REVOKED: &str = "NOPERM the script was stopped, because its user has lost permissions; nothing was written";
 const UNCONFIRMED: &str =
     "the script was stopped, but the cluster has not confirmed that, so it may start again; repeat SCRIPT KILL";
 
@@ -53,7 +56,10 @@ pub(crate) struct RunningScript {
 #[derive(Debug, Default)]
 struct ScriptState {
     began: Option<Instant>,
-    owner: Permissions,
+    /// The client, and its access when the run began.
+    principal: Option<Arc<Principal>>,
+    owner: Access,
+    is_revoked: bool,
     /// Set once it is killed.
     killers: Option<Killers>,
     is_closed: bool,
@@ -68,10 +74,12 @@ impl ScriptState {
 
 impl RunningScript {
     /// Returns the flag that asks the new script to stop.
-    pub(crate) fn begin(&self, owner: &Permissions, now: Instant) -> &Arc<AtomicBool> {
+    pub(crate) fn begin(&self, principal: Option<&Arc<Principal>>, owner: Access, now: Instant) -> &Arc<AtomicBool> {
         let mut state = self.state.lock();
         state.began = Some(now);
-        state.owner = owner.clone();
+        state.principal = principal.cloned();
+        state.owner = owner;
+        state.is_revoked = false;
         state.killers = None;
         self.must_stop.store(state.is_closed, Relaxed);
         &self.must_stop
@@ -82,7 +90,7 @@ impl RunningScript {
         let mut state = self.state.lock();
         state.began = None;
         if state.killers.is_some() {
-            return Err(KILLED.into());
+            return Err(if state.is_revoked { Fault::coded(REVOKED) } else { KILLED.into() });
         }
         if self.must_stop.load(Relaxed) { Err(Fault::NO_LEADER) } else { Ok(()) }
     }
@@ -98,7 +106,7 @@ impl RunningScript {
         if !state.is_long(now) {
             return Err(Fault::coded(NOT_BUSY));
         }
-        let is_owner = match (caller, &state.owner) {
+        let is_owner = match (caller, &*state.owner) {
             (Permissions::User(caller), Permissions::User(owner)) => caller.key == owner.key,
             _ => false,
         };
@@ -109,6 +117,21 @@ impl RunningScript {
         state.killers.get_or_insert_default().0.push(killer);
         self.must_stop.store(true, Relaxed);
         Ok(PendingKill(confirmation))
+    }
+
+    /// Kills the script if it belongs to this client, and the client has lost any right since its run began.
+    pub(crate) fn end_if_revoked(&self, principal: &Arc<Principal>) {
+        // The Raft thread takes the lock, so the record is read first. It must not be older than the run's own.
+        let began = self.state.lock().began;
+        let access = principal.access();
+        let mut state = self.state.lock();
+        let is_same_script = began.is_some() && state.began == began;
+        let is_own = state.principal.as_ref().is_some_and(|own| Arc::ptr_eq(own, principal));
+        if is_same_script && is_own && access.is_less_than(&state.owner) {
+            state.is_revoked = true;
+            state.killers.get_or_insert_default();
+            self.must_stop.store(true, Relaxed);
+        }
     }
 
     /// Stops the script because this node no longer leads. The next leader may run it.

@@ -9,7 +9,7 @@
 //!   reply for good.
 //! * Whenever a change may be missed, the client is told to *flush* its whole cache.
 //!
-//! As in Redis, a name stands for its keys in all databases.
+//! As in Redis, a name stands for its keys in all databases, unless the client is confined to one.
 
 mod table;
 

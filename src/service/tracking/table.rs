@@ -1,8 +1,8 @@
 //! Which clients cache which keys, and the changes that they have not been told yet.
 
-use crate::replica::permissions::Permissions;
 use crate::service::budgets::memory::{Reservation, Share};
 use crate::service::fault::Fault;
+use crate::service::users::access::Access;
 use crate::storage::files::reserved::split_database;
 use crate::storage::index::history::Change;
 use crate::storage::index::store::Store;
@@ -24,7 +24,7 @@ pub(crate) type KeyName = Arc<[u8]>;
 
 /// A client with a cache. No method blocks.
 pub(crate) trait CacheOwner: Send + Sync {
-    fn permissions(&self) -> Permissions;
+    fn access(&self) -> Access;
     /// Announces that these keys have changed. `None` stands for all keys.
     fn invalidate(&self, keys: Option<&[KeyName]>);
     fn close(&self);
@@ -54,6 +54,8 @@ impl Readers {
 }
 
 struct UnsentChange {
+    /// `None` for a write of the client itself.
+    database: Option<u8>,
     name: KeyName,
     /// `None` if the key may have expired, which its client must learn even from an entry of its own.
     revision: Option<u64>,
@@ -165,7 +167,7 @@ impl TrackingTable {
             // The reply to a read of the key may follow, so the key stays remembered.
             return cache.owner.invalidate(Some(&[name]));
         }
-        cache.unsent.push(UnsentChange { name: Arc::clone(&name), revision: None });
+        cache.unsent.push(UnsentChange { database: None, name: Arc::clone(&name), revision: None });
         self.charge(id, &name);
         self.send(id);
     }
@@ -266,7 +268,7 @@ impl TrackingTable {
     }
 
     fn note(&mut self, change: Change<'_>, concerned: &mut BTreeSet<u64>) {
-        let Some((_, name)) = split_database(change.key()) else { return };
+        let Some((database, name)) = split_database(change.key()) else { return };
         let mut readers: Vec<u64> = self.keys.of(name, change.revision()).collect();
         for prefix in self.lengths.keys().map_while(|length| name.get(..*length)) {
             readers.extend(self.prefixes.of(prefix, change.revision()));
@@ -278,7 +280,11 @@ impl TrackingTable {
         let revision = (!may_have_expired).then_some(change.revision());
         let name = KeyName::from(name);
         for id in readers {
-            cache_of(&mut self.clients, id).unsent.push(UnsentChange { name: Arc::clone(&name), revision });
+            cache_of(&mut self.clients, id).unsent.push(UnsentChange {
+                database: Some(database),
+                name: Arc::clone(&name),
+                revision,
+            });
             self.charge(id, &name);
             concerned.insert(id);
         }
@@ -295,12 +301,13 @@ impl TrackingTable {
             cache.owner.invalidate(None);
             return self.forget_keys(id);
         }
-        let permissions = cache.owner.permissions();
+        let access = cache.owner.access();
         let mut names = Vec::new();
         let mut freed = 0;
-        for UnsentChange { name, revision } in std::mem::take(&mut cache.unsent) {
+        for UnsentChange { database, name, revision } in std::mem::take(&mut cache.unsent) {
             freed += memory_of(&name);
             let is_own = revision.is_some_and(|revision| cache.own_revisions.contains(&revision));
+            let permissions = database.map_or(access.at_home(), |database| access.in_database(database));
             // A forbidden key stays remembered, so that the change of its user flushes the cache.
             if is_own || !permissions.include(Need::Read(&name)) {
                 continue;

@@ -1,5 +1,6 @@
 use super::*;
 use crate::replica::permissions::Permissions;
+use crate::service::users::access::Access;
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::fixture;
 use crate::storage::recovery::OpenedStorage;
@@ -8,8 +9,8 @@ use crate::storage::recovery::OpenedStorage;
 struct Recorder(Mutex<Vec<String>>);
 
 impl CacheOwner for Recorder {
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn invalidate(&self, keys: Option<&[KeyName]>) {

@@ -5,29 +5,46 @@
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::limits::LOGIN_FAILURES_MAX;
-use crate::service::users::Users;
-use crate::service::users::identity::ClientIdentity;
+use crate::service::users::access::Access;
+use crate::service::users::audit::Act;
+use crate::service::users::identity::{ClientIdentity, DEFAULT};
+use crate::service::users::logins::LoginKey;
+use crate::service::users::{Users, is_old_secret};
 use apexkv_client::user::{Need, ROOT, check_name};
 use parking_lot::Mutex;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Instant;
 
 /// The error for a secret that arrived from another machine without TLS.
 const EXPOSED: &str = "this secret came over the network unencrypted: replace it, and use TLS (--tls-dir)";
+
+/// How a login has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LoginPath {
+    Redis,
+    Native,
+    Etcd,
+    Http,
+    Preamble,
+    SpareSlot,
+}
 
 /// An identity, and its permissions.
 pub(crate) struct Principal {
     users: Arc<Users>,
     pub(crate) identity: ClientIdentity,
+    /// The address of the client, of its proxy, or of the node that forwards its requests.
+    origin: Arc<str>,
     /// Valid until any user changes.
-    cached: Mutex<Permissions>,
+    cached: Mutex<Access>,
     pub(crate) is_system: bool,
 }
 
 impl Principal {
-    pub(crate) fn new(users: &Arc<Users>, identity: ClientIdentity) -> Arc<Principal> {
-        Arc::new(Principal { users: Arc::clone(users), identity, cached: Mutex::default(), is_system: false })
+    pub(crate) fn new(users: &Arc<Users>, identity: ClientIdentity, origin: Arc<str>) -> Arc<Principal> {
+        Arc::new(Principal { users: Arc::clone(users), identity, origin, cached: Mutex::default(), is_system: false })
     }
 
     /// Creates the principal of the node's own requests, which may do everything. They must not be forwarded.
@@ -35,25 +52,88 @@ impl Principal {
         Arc::new(Principal {
             users: Arc::clone(users),
             identity: ClientIdentity::Anonymous,
+            origin: "itself".into(),
             cached: Mutex::default(),
             is_system: true,
         })
     }
 
-    /// Returns the permissions according to the applied state.
+    /// Returns another identity of the same client.
+    fn with_identity(&self, identity: ClientIdentity) -> Arc<Principal> {
+        Principal::new(&self.users, identity, Arc::clone(&self.origin))
+    }
+
+    /// Returns the permissions that hold in all databases, according to the applied state.
     pub(crate) fn permissions(&self) -> Permissions {
+        self.access().into_permissions()
+    }
+
+    /// Returns the access according to the applied state.
+    pub(crate) fn access(&self) -> Access {
         if !self.users.require_login() {
-            return Permissions::Open;
+            return Permissions::Open.into();
         }
         if self.is_system {
-            return Permissions::Root;
+            return Permissions::Root.into();
         }
         let changes = self.users.last_change();
         let mut cached = self.cached.lock();
-        if !matches!(&*cached, Permissions::User(record) if record.users == changes) {
-            *cached = self.users.permissions_of(&self.identity, changes);
+        if !matches!(&**cached, Permissions::User(record) if record.users == changes) {
+            *cached = self.users.access_of(&self.identity, changes);
         }
         cached.clone()
+    }
+
+    /// Returns the name for logs and reports. A cluster without users accepts any name, so it shows none.
+    pub(crate) fn user_name(&self) -> &str {
+        self.identity.name().filter(|_| self.users.require_login()).unwrap_or(DEFAULT)
+    }
+
+    pub(crate) fn origin(&self) -> &str {
+        &self.origin
+    }
+
+    /// Whether the user has two secrets, and the client has logged in with the older one.
+    pub(crate) fn uses_old_secret(&self) -> bool {
+        let ClientIdentity::LoggedIn { hash, .. } = self.identity else { return false };
+        let Permissions::User(record) = self.permissions() else { return false };
+        record.user.as_ref().is_some_and(|user| is_old_secret(user, hash))
+    }
+
+    /// Logs an act of the client that has taken effect.
+    pub(crate) fn audit(&self, act: Act, detail: impl AsRef<[u8]>) {
+        self.audit_as(self.user_name(), act, detail.as_ref());
+    }
+
+    fn audit_as(&self, user: &str, act: Act, detail: &[u8]) {
+        if let Some(line) = self.users.audit.line(act, user, &self.origin, detail, Instant::now()) {
+            log::info!(target: "audit", "{line}");
+        }
+    }
+
+    /// Logs and counts a failed login with this identity. An unknown name is not logged, because it may be a password.
+    pub(crate) fn report_failed_login(&self, path: LoginPath) {
+        let is_known = |name: &&str| *name == ROOT || self.users.account(name).0 > 0;
+        let (detail, is_counted_by_reply) = match path {
+            LoginPath::Redis => ("redis", true),
+            LoginPath::Native => ("native", true),
+            LoginPath::Etcd => ("etcd", false),
+            LoginPath::Http => ("http", false),
+            LoginPath::Preamble => ("proxy", false),
+            LoginPath::SpareSlot => ("spare slot", false),
+        };
+        self.audit_as(self.identity.name().filter(is_known).unwrap_or("?"), Act::FailedLogin, detail.as_bytes());
+        if let Some(metrics) = self.users.metrics.get().filter(|_| !is_counted_by_reply) {
+            metrics.responses_denied.increment();
+        }
+    }
+
+    fn login_key(&self) -> Option<LoginKey> {
+        match &self.identity {
+            ClientIdentity::Anonymous => None,
+            ClientIdentity::Certified(name) => Some((name.clone(), None)),
+            ClientIdentity::LoggedIn { name, hash, .. } => Some((name.clone(), Some(hash.to_bytes()))),
+        }
     }
 
     /// Returns the error for a missing permission: forbidden, or unauthenticated if the client has no user name.
@@ -84,8 +164,30 @@ pub(crate) struct Caller {
     state: Mutex<LoginState>,
 }
 
+/// The current principal of a connection, which counts among the connections of its user.
+struct OpenLogin(Arc<Principal>);
+
+impl OpenLogin {
+    fn new(principal: Arc<Principal>) -> OpenLogin {
+        if let Some(key) = principal.login_key() {
+            principal.users.logins.open(key, &principal.origin);
+        }
+        OpenLogin(principal)
+    }
+}
+
+impl Drop for OpenLogin {
+    fn drop(&mut self) {
+        let principal = &self.0;
+        if let Some(key) = principal.login_key() {
+            let is_valid = matches!(principal.permissions(), Permissions::User(record) if record.user.is_some());
+            principal.users.logins.close(&key, &principal.origin, is_valid);
+        }
+    }
+}
+
 struct LoginState {
-    principal: Arc<Principal>,
+    login: OpenLogin,
     /// The principal without a login: the user in the client's certificate, or anonymous.
     certified: Arc<Principal>,
     /// The connection is unencrypted and remote, and `--insecure` is not set.
@@ -98,28 +200,29 @@ struct LoginState {
 }
 
 impl LoginState {
-    fn certify(&mut self, principal: Arc<Principal>) {
-        self.principal = Arc::clone(&principal);
-        self.certified = principal;
+    fn certify(&mut self, identity: ClientIdentity) {
+        self.certified = self.certified.with_identity(identity);
+        self.login = OpenLogin::new(Arc::clone(&self.certified));
     }
 }
 
 impl Default for Caller {
     fn default() -> Caller {
-        Caller::new(Arc::default(), Ipv4Addr::LOCALHOST.into())
+        Caller::new(Arc::default(), (Ipv4Addr::LOCALHOST, 0).into())
     }
 }
 
 impl Caller {
-    pub(crate) fn new(users: Arc<Users>, address: IpAddr) -> Caller {
-        Caller::of(Principal::new(&users, ClientIdentity::Anonymous), !users.trusts(address, false))
+    pub(crate) fn new(users: Arc<Users>, address: SocketAddr) -> Caller {
+        let anonymous = Principal::new(&users, ClientIdentity::Anonymous, address.to_string().into());
+        Caller::of(anonymous, !users.trusts(address.ip(), false))
     }
 
     /// Creates a caller whose identity is already known.
     pub(crate) fn of(principal: Arc<Principal>, is_exposed: bool) -> Caller {
         let users = Arc::clone(&principal.users);
         let state = LoginState {
-            principal: Arc::clone(&principal),
+            login: OpenLogin::new(Arc::clone(&principal)),
             certified: principal,
             is_exposed,
             is_node: false,
@@ -131,12 +234,17 @@ impl Caller {
 
     /// Returns the current principal.
     pub(crate) fn principal(&self) -> Arc<Principal> {
-        Arc::clone(&self.state.lock().principal)
+        Arc::clone(&self.state.lock().login.0)
     }
 
-    /// Returns the current permissions. Takes a lock only if authentication is required.
+    /// Returns the current permissions that hold in all databases.
     pub(crate) fn permissions(&self) -> Permissions {
-        if self.users.require_login() { self.principal().permissions() } else { Permissions::Open }
+        self.access().into_permissions()
+    }
+
+    /// Returns the current access. Takes a lock only if authentication is required.
+    pub(crate) fn access(&self) -> Access {
+        if self.users.require_login() { self.principal().access() } else { Permissions::Open.into() }
     }
 
     /// Whether authentication is required and the client has not logged in.
@@ -155,7 +263,7 @@ impl Caller {
         let mut state = self.state.lock();
         state.is_exposed = false;
         state.is_node = is_node;
-        state.certify(Principal::new(&self.users, user.map_or(ClientIdentity::Anonymous, ClientIdentity::Certified)));
+        state.certify(user.map_or(ClientIdentity::Anonymous, ClientIdentity::Certified));
     }
 
     pub(crate) fn note_unused_common_name(&self, name: String) {
@@ -181,7 +289,7 @@ impl Caller {
         if self.is_exposed() {
             Err(EXPOSED)
         } else {
-            Ok(Principal::new(&self.users, ClientIdentity::logged_in(name, secret)))
+            Ok(self.principal().with_identity(ClientIdentity::logged_in(name, secret)))
         }
     }
 
@@ -198,7 +306,7 @@ impl Caller {
     /// Switches to `principal` after its secret was verified.
     pub(crate) fn log_in(&self, principal: Arc<Principal>) {
         let mut state = self.state.lock();
-        state.principal = principal;
+        state.login = OpenLogin::new(principal);
         state.failures = 0;
     }
 
@@ -212,7 +320,7 @@ impl Caller {
     /// Reverts to the identity in the client's certificate, or to anonymous.
     pub(crate) fn log_out(&self) {
         let mut state = self.state.lock();
-        state.principal = Arc::clone(&state.certified);
+        state.login = OpenLogin::new(Arc::clone(&state.certified));
     }
 
     /// Lets a relaying node act for a client that presented the certificate of user `name`. Returns false if the
@@ -221,7 +329,7 @@ impl Caller {
         let mut state = self.state.lock();
         let may = state.is_node && is_certifiable(name);
         if may {
-            state.certify(Principal::new(&self.users, ClientIdentity::Certified(name.to_owned())));
+            state.certify(ClientIdentity::Certified(name.to_owned()));
         }
         may
     }

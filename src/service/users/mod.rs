@@ -1,5 +1,6 @@
 //! Authentication and permissions. User records are in the store; the root secret is a file on each node. `caller` has
-//! the login state of a connection, and `identity` its credentials.
+//! the login state of a connection, `identity` its credentials, and `access` its permissions in each database. `logins`
+//! counts the connections of each user, and `audit` logs what users do.
 //!
 //! A client that has not logged in acts as the user `default`, if that user exists and has no secret. This lets an open
 //! cluster introduce users without downtime: `default` keeps all permissions until the last application logs in.
@@ -8,19 +9,28 @@
 //! no switch to forget. A cluster that has ever had a user never becomes open again, because a removed user leaves an
 //! empty record.
 
+pub(crate) mod access;
+pub(crate) mod audit;
 pub(crate) mod caller;
 pub(crate) mod identity;
+mod logins;
 
 use crate::replica::permissions::{Permissions, UserRecord};
+use crate::runtime::metrics::Metrics;
+use crate::service::users::access::Access;
+use crate::service::users::audit::AuditLog;
 use crate::service::users::identity::{ClientIdentity, DEFAULT};
+use crate::service::users::logins::{LoginUse, Logins};
 use crate::storage::files::reserved::user_key;
 use crate::storage::index::store::Store;
 use apexkv_client::input::clean_secret;
-use apexkv_client::user::{Hash, ROOT, User};
+use apexkv_client::user::{Account, Hash, ROOT, User};
 use parking_lot::Mutex;
+use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// The error for a client whose permissions this node cannot check; see [`Users::awaits_records`].
 pub(crate) const AWAITS_RECORDS: &str =
@@ -42,6 +52,10 @@ pub struct Users {
     pub(crate) has_lost_files: AtomicBool,
     /// Another voter has said that clients must log in.
     pub(crate) is_login_required_elsewhere: AtomicBool,
+    /// Empty until the client port is open.
+    pub(crate) metrics: OnceLock<Arc<Metrics>>,
+    logins: Logins,
+    audit: AuditLog,
 }
 
 impl Users {
@@ -116,30 +130,59 @@ impl Users {
         (user.admin && can_log_in) || self.require_login()
     }
 
-    /// Returns the permissions of `identity`. `last_change` is the result of [`Users::last_change`] from before the
-    /// lookup.
-    fn permissions_of(&self, identity: &ClientIdentity, last_change: u64) -> Permissions {
+    /// Returns the version of a user's record, or 0, and the user if it exists.
+    pub(crate) fn account(&self, name: &str) -> (u64, Option<Account>) {
+        let key = user_key(name.as_bytes());
+        let Some((store, found)) = self.store.get().and_then(|store| Some((store, store.lookup(&key)?))) else {
+            return (0, None);
+        };
+        let mut record = Vec::new();
+        if let Err(error) = store.read(&key, &found, &mut record) {
+            log::error!(target: "read_refused", "the record of the user {name} cannot be read: {error}");
+            return (found.version, None);
+        }
+        (found.version, Account::decode(&record))
+    }
+
+    /// Returns the access of `identity`. `last_change` is the result of [`Users::last_change`] from before the lookup.
+    fn access_of(&self, identity: &ClientIdentity, last_change: u64) -> Access {
         let name = identity.name().unwrap_or(DEFAULT);
         if name == ROOT {
             let is_root = self.root.as_ref().is_some_and(|root| identity.has_secret(&*root.lock()));
-            return if is_root { Permissions::Root } else { Permissions::Stranger };
+            return if is_root { Permissions::Root } else { Permissions::Stranger }.into();
         }
-        let key = user_key(name.as_bytes());
-        let mut version = 0;
-        let mut user = None;
-        if let Some(store) = self.store.get()
-            && let Some(found) = store.lookup(&key)
-        {
-            let mut record = Vec::new();
-            match store.read(&key, &found, &mut record) {
-                Ok(()) => user = User::decode(&record),
-                Err(error) => {
-                    log::error!(target: "read_refused", "the record of the user {name} cannot be read: {error}")
-                }
-            }
-            version = found.version;
+        let (version, account) = self.account(name);
+        let record = |user| UserRecord { key: user_key(name.as_bytes()), version, users: last_change, user };
+        match account.filter(|account| !account.user().disabled && identity.has_secret(&account.user().secrets)) {
+            Some(account) => Access::of_account(&account, |user| record(Some(user))),
+            None => Permissions::User(Arc::new(record(None))).into(),
         }
-        let user = user.filter(|user| !user.disabled && identity.has_secret(&user.secrets));
-        Permissions::User(Arc::new(UserRecord { key, version, users: last_change, user }))
     }
+
+    /// Returns the user with the most connections to this node, and their number.
+    pub(crate) fn busiest_user(&self) -> Option<(String, usize)> {
+        self.logins.busiest_user().filter(|_| self.require_login())
+    }
+
+    /// Reports who has logged in with the older one of two secrets, within this node's `uptime`.
+    pub(crate) fn old_secret_report(&self, uptime: Duration) -> Value {
+        let mut users = serde_json::Map::new();
+        for ((name, hash), LoginUse { connections, at, address }) in self.logins.all() {
+            let (_, account) = self.account(&name);
+            if account
+                .is_some_and(|account| hash.is_some_and(|hash| is_old_secret(account.user(), Hash::from_bytes(hash))))
+            {
+                let idle = if connections > 0 { Duration::ZERO } else { at.elapsed() };
+                users.insert(
+                    name,
+                    json!({ "connections": connections, "idle_seconds": idle.as_secs(), "address": &*address }),
+                );
+            }
+        }
+        json!({ "uptime_seconds": uptime.as_secs(), "users": users })
+    }
+}
+
+fn is_old_secret(user: &User, hash: Hash) -> bool {
+    matches!(user.secrets[..], [older, newer] if older == hash && newer != hash)
 }

@@ -85,6 +85,6 @@ mod tls;
 mod tools;
 mod transactions;
 mod user_apply;
-mod users;
+pub(crate) mod users;
 mod watches;
 mod workers;

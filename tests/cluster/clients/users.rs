@@ -11,15 +11,15 @@ use apexkv_client::user::{Grant, Hash, User};
 use apexkv_client::{Client, Error};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
-pub(super) const ROOT: &[u8] = b"the secret of root, of more than 32 bytes";
-pub(super) const SECRET: &[u8] = b"the secret of all other users of these tests";
+pub(crate) const ROOT: &[u8] = b"the secret of root, of more than 32 bytes";
+pub(crate) const SECRET: &[u8] = b"the secret of all other users of these tests";
 
 /// Starts three nodes with a root secret.
 fn protected() -> Cluster {
     start_protected(Cluster::new(3))
 }
 
-pub(super) fn start_protected(mut cluster: Cluster) -> Cluster {
+pub(crate) fn start_protected(mut cluster: Cluster) -> Cluster {
     let file = cluster.scratch().join("root.secret");
     std::fs::write(&file, ROOT).expect("the scratch directory is writable");
     for node in &mut cluster.nodes {

@@ -4,7 +4,7 @@ use super::record::{add_grant, grant, hash_secret, keep_secrets, newer_release_m
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
 use crate::cli::output::{Output, shorten, warn};
-use apexkv_client::user::{ROOT, SECRETS_MAX, User, UserEntry, check_name, read_secret};
+use apexkv_client::user::{Account, AccountEntry, ROOT, SECRETS_MAX, User, check_name, read_secret};
 use apexkv_client::{Client, Error, input};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -13,12 +13,21 @@ use std::path::Path;
 
 /// How often a user is read and written again after a concurrent change or a lost response.
 const RETRIES_MAX: u32 = 5;
+/// Begins the line that confines a user.
+const DATABASE: &str = "database:";
 
 pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Result<Exit, CliError> {
     let listed_users = read_users(dir).map_err(Error::Usage)?;
-    let mut entries = client.users()?;
-    for name in listed_users.keys() {
-        stored_user(&entries, name)?;
+    let mut entries = client.accounts()?;
+    for (name, listed) in &listed_users {
+        let (_, stored) = stored_user(&entries, name)?;
+        if let Some(database) = stored.and_then(Account::database).filter(|_| listed.database().is_none()) {
+            return Err(Error::Usage(format!(
+                "the user {name} is confined, but its grants lack the line database:{database}; add that line, or lift \
+                 the confinement with `user remove {name}`"
+            ))
+            .into());
+        }
     }
     for (name, listed) in &listed_users {
         let mut retries = 0;
@@ -27,7 +36,7 @@ pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Resul
                 Err(Error::Conflict { .. } | Error::Unknown { .. }) if retries < RETRIES_MAX => retries += 1,
                 result => break result?,
             }
-            entries = client.users()?;
+            entries = client.accounts()?;
         };
         print(output, name, result)?;
     }
@@ -35,7 +44,7 @@ pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Resul
 }
 
 /// Reads and validates all users of `dir`.
-fn read_users(dir: &Path) -> Result<BTreeMap<String, User>, String> {
+fn read_users(dir: &Path) -> Result<BTreeMap<String, Account>, String> {
     let unreadable = |error| format!("{}: {error}", dir.display());
     let mut users = BTreeMap::new();
     for entry in fs::read_dir(dir).map_err(unreadable)? {
@@ -58,7 +67,7 @@ fn read_users(dir: &Path) -> Result<BTreeMap<String, User>, String> {
     Ok(users)
 }
 
-fn read_user(folder: &Path) -> Result<User, String> {
+fn read_user(folder: &Path) -> Result<Account, String> {
     let password = folder.join("password");
     let secret = hash_secret(&read_secret(&password)?, &password.display().to_string());
     let grants = folder.join("grants");
@@ -66,7 +75,15 @@ fn read_user(folder: &Path) -> Result<User, String> {
     let bytes = fs::read(&grants).map_err(|error| invalid(error.to_string()))?;
     let text = input::decode(&bytes).map_err(invalid)?;
     let mut user = User { secrets: vec![secret], ..User::default() };
+    let mut database = None;
     for (number, line) in (1..).zip(text.lines().flat_map(split_at_cr)) {
+        if let Some(text) = line.trim().strip_prefix(DATABASE) {
+            let named = super::database(text).map_err(|reason| invalid(format!("line {number}: {reason}")))?;
+            if database.replace(named).is_some_and(|earlier| earlier != named) {
+                return Err(invalid(format!("line {number}: a user has one database; add a user for each")));
+            }
+            continue;
+        }
         add_line(&mut user, line).map_err(|reason| invalid(format!("line {number}: {reason}")))?;
         if let Some(warning) = stray_text_warning(line) {
             warn(&format!("{}: line {number}: {warning}", grants.display()));
@@ -75,12 +92,14 @@ fn read_user(folder: &Path) -> Result<User, String> {
     if User::decode(&user.encode()).is_none() {
         return Err(invalid("too many permissions for one user; grant shorter prefixes".to_owned()));
     }
-    Ok(user)
+    Account::new(user, database).map_err(invalid)
 }
 
 /// Takes each CR for the end of a line, if all those lines are valid.
 fn split_at_cr(line: &str) -> Vec<&str> {
-    let is_valid = |part: &str| matches!(part.trim(), "" | "admin") || parse_permission(part).is_ok();
+    let is_valid = |part: &str| {
+        matches!(part.trim(), "" | "admin") || part.starts_with(DATABASE) || parse_permission(part).is_ok()
+    };
     if line.split('\r').all(is_valid) { line.split('\r').collect() } else { vec![line] }
 }
 
@@ -107,32 +126,36 @@ fn add_line(user: &mut User, line: &str) -> Result<(), String> {
         "admin" => user.admin = true,
         // The line is not trimmed here: without its trailing blank, a prefix would cover more keys.
         _ if parse_permission(line).is_ok() => add_grant(user, &grant(line)?),
-        _ => return Err("expected read:PREFIX, write:PREFIX, read-write:PREFIX, backup or admin".to_owned()),
+        _ => {
+            return Err(
+                "expected read:PREFIX, write:PREFIX, read-write:PREFIX, backup or admin, or database:N".to_owned()
+            );
+        }
     }
     Ok(())
 }
 
 /// Returns the version of a user's record, and the user if it exists. Fails on the record of a newer release.
-fn stored_user<'a>(entries: &'a [UserEntry], name: &str) -> Result<(u64, Option<&'a User>), Error> {
+fn stored_user<'a>(entries: &'a [AccountEntry], name: &str) -> Result<(u64, Option<&'a Account>), Error> {
     let Some(entry) = entries.iter().find(|entry| entry.name == name) else { return Ok((0, None)) };
-    if entry.user.is_none() && !entry.removed {
+    if entry.account.is_none() && !entry.removed {
         return Err(Error::Usage(newer_release_message(name)));
     }
-    Ok((entry.version, entry.user.as_ref()))
+    Ok((entry.version, entry.account.as_ref()))
 }
 
 /// Brings one user up to date, with at most one write. Returns the word to print.
-fn apply(client: &mut Client, entries: &[UserEntry], name: &str, listed: &User) -> Result<&'static str, Error> {
+fn apply(client: &mut Client, entries: &[AccountEntry], name: &str, listed: &Account) -> Result<&'static str, Error> {
     let (version, stored) = stored_user(entries, name)?;
     let Some(stored) = stored else {
-        client.put_user(name, version, listed)?;
+        client.put_account(name, version, listed)?;
         return Ok("created");
     };
-    let user = merge(stored, listed);
-    if user == *stored {
+    let account = Account::new(merge(stored.user(), listed.user()), listed.database()).map_err(Error::Usage)?;
+    if account == *stored {
         return Ok("unchanged");
     }
-    client.put_user(name, version, &user)?;
+    client.put_account(name, version, &account)?;
     Ok("changed")
 }
 

@@ -26,6 +26,7 @@ existingSecret: ""
 # Each user gets exactly these permissions, and a Secret NAME-USER with the keys username, password and ca.pem.
 # A user that you remove here stays in the cluster, until `apexkv-client user remove`.
 users: {}
+#  jobs: {database: 3}                                # confined to it; without grants, all its keys
 #  shop: {grants: ["read-write:shop/", "read:prices/"]}
 #  operator: {admin: true}
 #  nightly: {backup: true, existingSecret: ours}      # with the key password

@@ -6,6 +6,7 @@ use crate::executor::source::StoreSource;
 use crate::service::replies::values::Values;
 use crate::service::scripts::long_work::LONG_WORK;
 use crate::service::scripts::running_script::PendingKill;
+use crate::service::users::access::Access;
 use crate::storage::fixture;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -24,14 +25,14 @@ impl Job for KilledScript {
     fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<(), Stop> {
         let script = &txn.shared.running_script;
         let began = Instant::now();
-        script.begin(&Permissions::Root, began);
+        script.begin(None, Permissions::Root.into(), began);
         set(txn)?;
         self.kills.borrow_mut().push(script.kill(&Permissions::Root, began + LONG_WORK)?);
         script.end().map_err(Stop::Abort)
     }
 
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {

@@ -15,6 +15,7 @@ use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::StoredValue;
 use crate::service::session::SharedState;
+use crate::service::users::access::Access;
 use crate::storage::files::origin::RequestId;
 use crate::storage::files::record::bound_index;
 
@@ -31,8 +32,8 @@ impl Job for TestJob {
         self.0(txn)
     }
 
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {
@@ -54,8 +55,8 @@ impl Job for NumberedPublish {
         publish(txn)
     }
 
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
+    fn access(&self) -> Access {
+        Permissions::Root.into()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {
@@ -130,7 +131,7 @@ fn set(txn: &mut Txn<'_>) -> Result<(), Stop> {
 }
 
 fn publish(txn: &mut Txn<'_>) -> Result<(), Stop> {
-    txn.publish(b"channel", b"payload")?;
+    txn.publish(b"channel", false, b"payload")?;
     Ok(())
 }
 

@@ -54,7 +54,7 @@ impl Node {
         for lease in [1, 2] {
             executor.direct(&[Operation::SetWithLife { key: &lease_key(lease), value: b"", life: 1 << 40 }]);
         }
-        let principal = Principal::new(&users, ClientIdentity::Anonymous);
+        let principal = Principal::new(&users, ClientIdentity::Anonymous, "a test".into());
         Node { executor, output: Share::new(64 << 20, Arc::default()), users, principal }
     }
 

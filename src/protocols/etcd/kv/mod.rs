@@ -108,8 +108,9 @@ impl Read {
         if let Request::RequestRange(range) = &*self.0 {
             crash::inject(Some(&range.key));
         }
-        let permissions = principal.permissions();
-        if !access::allows(&permissions, &self.0) {
+        let access = principal.access();
+        let permissions = access.in_database(0);
+        if !access::allows(permissions, &self.0) {
             return Err(Failure::Status(denial(principal)));
         }
         let mut scanner = Scanner::for_reply(context);

@@ -121,7 +121,7 @@ impl<F> WriteProcedure<F> {
     /// The inner error is the reply. It depends on the state, so the executor has it confirmed.
     fn attempt(&self, txn: &mut Txn<'_>) -> Result<Result<Decision, Status>, Stop> {
         crash::inject(self.chained_key());
-        let permissions = txn.permissions;
+        let permissions = txn.permissions_here();
         let level = txn.level_for(Feature::Etcd)?;
         let limits = &txn.shared.limits;
         let values = txn.applied_state()?;

@@ -7,7 +7,7 @@ use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome, message};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::token::{KEY_BYTES, Tokens, Unusable};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::users::caller::{Caller, Principal, is_certifiable};
+use crate::service::users::caller::{Caller, LoginPath, Principal, is_certifiable};
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::TOKEN_KEY;
@@ -84,7 +84,7 @@ impl Logins {
         };
         let principal = self.candidate(&login.name, &login.secret)?;
         if !self.caller.try_log_in(&principal) {
-            self.fail();
+            self.fail(&principal);
         }
         *last = Some(KnownToken { token, principal: Arc::clone(&principal), opened_at });
         Ok(principal)
@@ -120,7 +120,7 @@ impl Logins {
         let principal = self.candidate(name.as_bytes(), password.as_bytes())?;
         let last = self.last_requested.lock().replace(Arc::clone(&principal));
         if last.is_none_or(|last| last.identity != principal.identity) && !principal.permissions().include(Need::User) {
-            self.fail();
+            self.fail(&principal);
         }
         Ok(principal)
     }
@@ -152,7 +152,8 @@ impl Logins {
         self.caller.candidate(&name, secret).map_err(|exposed| Status::new(Code::Unauthenticated, exposed))
     }
 
-    fn fail(&self) {
+    fn fail(&self, candidate: &Principal) {
+        candidate.report_failed_login(LoginPath::Etcd);
         let may_try_again = self.caller.fail_login();
         if !may_try_again {
             self.has_failed_too_often.store(true, Relaxed);

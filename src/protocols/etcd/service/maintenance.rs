@@ -26,8 +26,12 @@ pub(super) fn move_leader(job: &Job, target: u64, term: u64) -> Outcome {
     let mut voters = position.members().iter().filter(|member| member.role == Role::Voter);
     let voter = voters.find(|voter| u64::from(voter.number.0) == target).ok_or(BAD_TARGET)?;
     let action = MemberAction::Change(MembershipCommand::Transfer(voter.number));
+    let (act, detail) = action.describe();
     match request_membership_change(job.services.node(), action).map_err(|fault| job.error_for(fault))? {
-        CommandVerdict::Done(_) => Ok(message(&HeaderResponse { header: Some(job.header(term)) })),
+        CommandVerdict::Done(_) => {
+            job.principal.audit(act, detail);
+            Ok(message(&HeaderResponse { header: Some(job.header(term)) }))
+        }
         CommandVerdict::Refused(reason) => Err(Status::new(Code::FailedPrecondition, reason).into()),
         _ => Err(AttemptError::Retryable(Status::TIMED_OUT)),
     }

@@ -11,6 +11,7 @@ use crate::protocols::etcd::service::unary::Sender;
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::runtime::threads;
 use crate::service::fault::Fault;
+use crate::service::users::audit::Act;
 use apexkv_client::backup::Trailer;
 use crossbeam_channel::Receiver;
 use sha2::{Digest, Sha256};
@@ -34,6 +35,7 @@ fn check_permission(sender: &Sender) -> Result<(), Status> {
 pub(super) fn start(sender: Sender) -> Result<Box<dyn Call>, Status> {
     check_permission(&sender)?;
     let permit = BackupPermit::take(sender.services.node()).map_err(unavailable)?;
+    sender.principal.audit(Act::Backup, "a snapshot through the etcd API");
     let (steps, receiver) = crossbeam_channel::bounded(2);
     let mut output = SnapshotOutput { sender, steps, sha256: Sha256::new(), sent_bytes: 0, expected_bytes: 0 };
     let run = move || {

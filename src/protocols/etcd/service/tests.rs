@@ -38,7 +38,7 @@ fn services_with(users: Arc<Users>) -> Arc<Services> {
 }
 
 fn put(services: &Arc<Services>, origin: Origin, value_bytes: usize) -> Result<Unary, Status> {
-    let principal = Principal::new(&services.node().users, Default::default());
+    let principal = Principal::new(&services.node().users, Default::default(), "a test".into());
     let request = PutRequest { key: b"key".to_vec(), value: vec![1; value_bytes], ..PutRequest::default() };
     Unary::new(
         Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) },
@@ -136,7 +136,7 @@ fn leader() -> Arc<Services> {
 
 /// Creates a serializable read that another node has forwarded.
 fn get(services: &Arc<Services>, key: &str) -> Unary {
-    let principal = Principal::new(&services.node().users, Default::default());
+    let principal = Principal::new(&services.node().users, Default::default(), "a test".into());
     let origin =
         Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: Deadline::timeout(Instant::now(), TIMEOUT) };
     let request = RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() }.encode_to_vec();
@@ -194,7 +194,7 @@ fn a_txn_is_charged_for_its_decoded_operations() {
     let range =
         RequestOp { request: Some(Request::RequestRange(RangeRequest { key: vec![1], ..RangeRequest::default() })) };
     let request = TxnRequest { success: vec![range; 128], ..TxnRequest::default() }.encode_to_vec();
-    let principal = Principal::new(&services.node().users, Default::default());
+    let principal = Principal::new(&services.node().users, Default::default(), "a test".into());
     let sender = Sender { services: Arc::clone(&services), principal, origin: CLIENT, wake: Arc::new(|| ()) };
     let waiting: Vec<Unary> =
         (0..1_000).map_while(|_| Unary::new(sender.clone(), Method::Txn, request.clone()).ok()).collect();

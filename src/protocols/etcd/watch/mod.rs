@@ -95,7 +95,7 @@ impl Viewer for Caller {
     }
 
     fn check(&self, range: &KeyRange) -> Result<(), Status> {
-        if may_read(&self.principal.permissions(), range) { Ok(()) } else { Err(denial(&self.principal)) }
+        if may_read(self.principal.access().in_database(0), range) { Ok(()) } else { Err(denial(&self.principal)) }
     }
 
     fn count_denial(&self) {

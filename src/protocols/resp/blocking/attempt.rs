@@ -262,9 +262,9 @@ impl<'a> Attempts<'a> {
         let _step = Step::begin();
         // A small read always gets its turn.
         step::cover(Claim::Read, READ_STEP_BYTES, Duration::MAX).ok()?;
-        let permissions = self.client.session.caller.permissions();
+        let access = self.client.session.caller.access();
         let mut view = SnapshotView::new(&node.attached.get()?.values, 0, node.level(), None);
-        Some(read(&mut Txn::new(&mut view, &permissions, &node.shared).in_database(self.call.call.args.database)))
+        Some(read(&mut Txn::with_access(&mut view, &access, &node.shared).in_database(self.call.call.args.database)))
     }
 
     /// Whether the command would end, with a result or an error, if the leader's state were like this node's.

@@ -29,6 +29,7 @@ use crate::service::pubsub::{EventReplay, Leader, StreamPosition, Subscriptions}
 use crate::service::replies::values::Values;
 use crate::service::scripts::script_cache::Script;
 use crate::service::session::SharedState;
+use crate::service::users::caller::LoginPath;
 use crate::storage::files::record::MAX_VALUE;
 use apexkv_client::user::Need;
 use std::collections::BTreeSet;
@@ -223,6 +224,7 @@ impl Restorer<'_> {
                 let candidate = caller.candidate(name, secret).map_err(Exit::End)?;
                 let is_accepted = caller.try_log_in(&candidate);
                 if !is_accepted {
+                    candidate.report_failed_login(LoginPath::Preamble);
                     return Err(DENIED);
                 }
             }
@@ -262,7 +264,7 @@ impl Restorer<'_> {
                 Tracking::enable(&mut state.tracking, options, own, None, &Context::of(self.client))
                     .map_err(|_| Exit::Detach)?;
             }
-            Record::Subscribe(kind, name) if !kind.is_permitted(name, &caller.permissions()) => {
+            Record::Subscribe(kind, name) if !kind.is_permitted(name, &caller.access()) => {
                 if name.len() > CHANNEL_BYTES_MAX || self.denied.len() == DENIED_NAMES_MAX {
                     return Err(DENIED);
                 }
@@ -297,7 +299,7 @@ impl Restorer<'_> {
             return Err(Exit::Detach);
         }
         let may_watch = check_key(key, &node.shared.limits).is_ok()
-            && self.client.session.caller.permissions().include(Need::Read(key));
+            && self.client.session.caller.access().in_database(database).include(Need::Read(key));
         // As after a refused WATCH, the next EXEC does nothing.
         let since = since.filter(|index| may_watch && *index <= self.values.store.applied());
         transaction.watched.push(WatchedKey {

@@ -2,9 +2,9 @@
 
 use crate::protocols::resp::encode;
 use crate::protocols::resp::node::ClientRecord;
-use crate::replica::permissions::Permissions;
 use crate::service::replies::reply::Reply;
 use crate::service::tracking::{CacheOwner, INVALIDATIONS_CHANNEL, KeyName};
+use crate::service::users::access::Access;
 use apexkv_client::user::Need;
 use std::sync::{Arc, Weak};
 
@@ -38,8 +38,10 @@ impl InvalidationRecipient {
     }
 }
 
-fn may_read(client: &ClientRecord, keys: &[KeyName]) -> bool {
-    let permissions = client.session.caller.permissions();
+/// Whether `client` may read keys that the `owner` of a cache may read.
+fn may_read(client: &ClientRecord, owner: &Access, keys: &[KeyName]) -> bool {
+    let access = client.session.caller.access();
+    let permissions = owner.confinement().map_or(&*access, |database| access.in_database(database));
     keys.iter().all(|key| permissions.include(Need::Read(key)))
 }
 
@@ -62,14 +64,15 @@ fn send(client: &ClientRecord, keys: Reply<'_>) -> bool {
 }
 
 impl CacheOwner for InvalidationRecipient {
-    fn permissions(&self) -> Permissions {
-        self.own.session.caller.permissions()
+    fn access(&self) -> Access {
+        self.own.session.caller.access()
     }
 
     fn invalidate(&self, keys: Option<&[KeyName]>) {
         // The other connection may have another login by now. It then gets a flush, which names no key.
-        let keys =
-            keys.filter(|keys| self.redirect.is_none() || self.target().is_some_and(|other| may_read(&other, keys)));
+        let keys = keys.filter(|keys| {
+            self.redirect.is_none() || self.target().is_some_and(|other| may_read(&other, &self.access(), keys))
+        });
         let keys =
             keys.map_or(Reply::Nil, |keys| Reply::Array(keys.iter().map(|key| Reply::Bytes(key[..].into())).collect()));
         let is_sent = self.target().is_some_and(|target| send(&target, keys));

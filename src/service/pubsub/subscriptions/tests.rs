@@ -1,5 +1,4 @@
 use super::*;
-use crate::replica::permissions::Permissions;
 use crate::service::budgets::memory::{ClientMemory, Share};
 use crate::service::replies::reply_queue::fixture::{FORMAT, queue};
 
@@ -51,8 +50,8 @@ fn a_small_node_holds_ten_thousand_channels_and_patterns_of_one_connection() {
     assert_eq!(add(&mut one, SubscriptionKind::Pattern, &names(0..10_000, 53)), Ok(20_000));
     assert_eq!(channels.receivers(&names(77..78, 53)[0]), 2);
     assert_eq!(
-        channels.names(b"*777", false, &Permissions::Root, |_| Ok::<(), ()>(())).map(|names| names.len()),
+        channels.names(b"*777", false, &Access::default(), |_| Ok::<(), ()>(())).map(|names| names.len()),
         Ok(10)
     );
-    assert_eq!(channels.names(b"*", false, &Permissions::Root, |_| Err(())), Err(()));
+    assert_eq!(channels.names(b"*", false, &Access::default(), |_| Err(())), Err(()));
 }

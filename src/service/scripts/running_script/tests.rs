@@ -11,7 +11,7 @@ fn only_its_user_or_an_admin_kills_a_script_and_only_a_long_one() {
     let began = Instant::now();
     let later = began + LONG_WORK;
     for caller in [user("owner"), Permissions::Root] {
-        let must_stop = script.begin(&user("owner"), began);
+        let must_stop = script.begin(None, user("owner").into(), began);
         assert_eq!(script.kill(&caller, began).err(), Some(Fault::coded(NOT_BUSY)));
         assert_eq!(script.kill(&user("other"), later).err(), Some(Fault::coded(NOT_OWNER)));
         assert!(!must_stop.load(Relaxed));
@@ -26,10 +26,10 @@ fn only_its_user_or_an_admin_kills_a_script_and_only_a_long_one() {
 fn an_interrupted_script_is_left_to_the_next_leader() {
     let script = RunningScript::default();
     let began = Instant::now();
-    script.begin(&Permissions::Root, began);
+    script.begin(None, Permissions::Root.into(), began);
     script.interrupt(began + LONG_WORK);
     assert_eq!(script.end(), Err(Fault::NO_LEADER));
-    assert!(!script.begin(&Permissions::Root, began).load(Relaxed));
+    assert!(!script.begin(None, Permissions::Root.into(), began).load(Relaxed));
     script.close();
-    assert!(script.begin(&Permissions::Root, began).load(Relaxed));
+    assert!(script.begin(None, Permissions::Root.into(), began).load(Relaxed));
 }

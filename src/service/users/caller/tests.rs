@@ -7,7 +7,7 @@ fn a_secret_travels_only_where_no_other_machine_can_read_it() {
     let cases =
         [(near, false, false, true), (far, false, false, false), (far, true, false, true), (far, false, true, true)];
     for (address, encrypted, insecure, may) in cases {
-        let caller = Caller::new(Arc::new(Users::new(None, insecure)), address);
+        let caller = Caller::new(Arc::new(Users::new(None, insecure)), SocketAddr::new(address, 0));
         if encrypted {
             caller.encrypt(None, false);
         }

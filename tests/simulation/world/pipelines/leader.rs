@@ -98,7 +98,7 @@ impl World {
         }
         let numbers = sent.id(start).map_or(WriteNumbers::None, WriteNumbers::Logged);
         let writes = &sent.requests[start..start + direct];
-        let built = WriteBatch::build(&process.shared, LEVEL_MAX, writes, &Permissions::Root, numbers);
+        let built = WriteBatch::build(&process.shared, LEVEL_MAX, writes, &Permissions::Root.into(), numbers);
         let mut records = built.expect("these writes need no executor").records;
         let is_blocked = process.executors.reserved.blocks(&records, now);
         self.counts.reservation_waits += u64::from(is_blocked);

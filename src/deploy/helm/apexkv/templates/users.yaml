@@ -8,6 +8,9 @@
 {{- range $index, $user := $userNames -}}
   {{- $options := get $users $user -}}
   {{- $lines := $options.grants | default list -}}
+  {{- if hasKey $options "database" -}}
+    {{- $lines = prepend ($lines | default (list "read-write:")) (printf "database:%d" (int $options.database)) -}}
+  {{- end -}}
   {{- range list "admin" "backup" -}}
     {{- if get $options . }}{{ $lines = append $lines . }}{{ end -}}
   {{- end -}}

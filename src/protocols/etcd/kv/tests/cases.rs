@@ -545,7 +545,7 @@ fn a_permission_that_is_revoked_before_the_entry_stops_it_and_one_revoked_afterw
     let request = swap("a");
     node.store_user(&user(&[("read-write", "a")]));
     assert_eq!(node.call(&request), Err(Status::USER_EMPTY));
-    node.principal = Principal::new(&node.users, ClientIdentity::Certified("app".to_owned()));
+    node.principal = Principal::new(&node.users, ClientIdentity::Certified("app".to_owned()), "a test".into());
     assert_eq!(node.call(&get("b", "")), Err(Status::PERMISSION_DENIED));
     assert_eq!(node.compact(1), Err(Status::PERMISSION_DENIED));
     let earlier = node.start(&request);

@@ -11,7 +11,10 @@ fn logins(address: &str) -> Logins {
     let users = Arc::new(Users::new(Some(Hash::of(SECRET.as_bytes())), false));
     let tokens = Tokens::new(Duration::from_secs(3_600));
     tokens.learn_key(&[1; KEY_BYTES]);
-    Logins::new(Arc::new(Caller::new(users, address.parse().expect("an address"))), Arc::new(tokens))
+    Logins::new(
+        Arc::new(Caller::new(users, std::net::SocketAddr::new(address.parse().expect("an address"), 0))),
+        Arc::new(tokens),
+    )
 }
 
 fn request() -> Vec<u8> {

@@ -299,7 +299,7 @@ fn an_unauthenticated_client_gets_no_memory_from_the_budget() {
     let memory = plenty();
     let users = Arc::new(Users::new(Some(Hash::of(b"secret")), false));
     users.attach(fixture::open().store);
-    let mut client = Http2Client::with(&memory, Arc::new(Caller::new(users, Ipv4Addr::LOCALHOST.into())));
+    let mut client = Http2Client::with(&memory, Arc::new(Caller::new(users, (Ipv4Addr::LOCALHOST, 0).into())));
     for (metadata, status) in [(&[][..], Status::USER_EMPTY), (&[("token", "wrong")], Status::INVALID_TOKEN)] {
         let id = client.open(PUT, metadata);
         client.upload(id, &prefixed(&[0; 100_000]));

@@ -17,7 +17,7 @@ impl NodeView for NoLeader {
 
 #[test]
 fn the_leader_learns_which_clients_are_exposed() {
-    let client = Principal::new(&Arc::new(Users::new(None, true)), ClientIdentity::Anonymous);
+    let client = Principal::new(&Arc::new(Users::new(None, true)), ClientIdentity::Anonymous, "a test".into());
     for (is_exposed, word) in [(false, "RELAY"), (true, "RELAY-OPEN")] {
         let listener = apexkv_kit::ports::listener();
         let leader = listener.local_addr().expect("an address").to_string();

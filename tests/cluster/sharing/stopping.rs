@@ -1,0 +1,99 @@
+//! The operator sees who does harm, and can always take that user's rights away.
+
+use super::{add_user, as_root, browse, log_in, secret_of, start};
+use crate::harness::node::TIMEOUT;
+use crate::harness::redis::{Redis, Reply, assert_closed, open_tls};
+use crate::harness::{Cluster, STEADY, wait_for};
+use apexkv_client::user::{Grant, Hash, User};
+
+const ENDLESS: &[u8] = b"EVAL \"redis.call('SET', 'half', 1) while true do end\" 0\r\n";
+
+fn problem(cluster: &Cluster, cause: &str) -> Option<String> {
+    let status = cluster.nodes[cluster.wait_leader().0].status()?;
+    let problem = status.0["problems"].as_array()?.iter().find(|problem| problem["cause"] == cause)?;
+    Some(problem["text"].as_str()?.to_owned())
+}
+
+#[test]
+fn a_script_that_holds_others_up_is_named_and_ends_with_any_loss_of_rights() {
+    let cluster = start(3, &["--browse", "--command-time", "10m"]);
+    let (leader, _) = cluster.wait_leader();
+    add_user(&cluster, "shop --database 1");
+    let changes = ["disable {}", "revoke {} write:", "remove {}", "confine {} --database 9"];
+    for (number, change) in changes.into_iter().enumerate() {
+        let user = &format!("reports{number}");
+        add_user(&cluster, &format!("{user} --database 2"));
+        let address = &cluster.nodes[(leader + number) % 3].client_address;
+        let mut culprit = log_in(address, user, 2);
+        let mut shop = log_in(address, "shop", 1);
+        // The second script waits in the executor.
+        culprit.send_bytes(&ENDLESS.repeat(2)).expect("the connection is open");
+        let mut root = log_in(&cluster.nodes[leader].client_address, "root", 2);
+        wait_for("the script runs", TIMEOUT, || {
+            let running = browse(&cluster, "root", secret_of("root"), "/browse/slow");
+            running.contains(r#""is_running":true"#).then(|| assert!(running.contains(user), "{running}"))
+        });
+        shop.send(&["RPUSH queue job"]).expect("the connection is open");
+        if number == 0 {
+            let text = wait_for("the problem", TIMEOUT, || problem(&cluster, "long_command"));
+            assert!(text.starts_with("EVAL of the user reports0 has been holding"), "{text}");
+            let Reply::Text(clients) = root.run("CLIENT LIST") else { panic!("root may") };
+            assert!(clients.contains("cmd=eval user=reports0"), "{clients}");
+        }
+        as_root(&cluster, &format!("user {}", change.replace("{}", user)));
+        assert_eq!(shop.receive().expect("a reply"), Reply::Number(number as i64 + 1), "{change}");
+        // A connection without a login may be closed first.
+        assert!(
+            culprit.receive().is_ok_and(|reply| reply.is_error("NOPERM")) || !change.starts_with("revoke"),
+            "{change}"
+        );
+        assert_eq!(root.run("GET half"), Reply::Nil, "{change}");
+    }
+    wait_for("the past tense", TIMEOUT, || problem(&cluster, "long_command").filter(|text| text.contains("has held")));
+}
+
+#[test]
+fn every_removal_of_rights_works_on_a_full_index_for_a_client_with_a_session() {
+    let cluster = start(1, &["--max-index-bytes", "1MiB"]);
+    add_user(&cluster, "reports --grant read-write:r/ --grant read:other/");
+    as_root(&cluster, "user secret reports");
+    let mut admin = cluster.client(TIMEOUT);
+    admin.set(b"opens the session", b"").expect("there is room");
+    let mut producer = log_in(&cluster.nodes[0].client_address, "reports", 0);
+    let is_refused = |number: usize| producer.run(&format!("SET r/{number:0>2000} 1")).is_error("OOM");
+    (0..10_000).position(is_refused).expect("the index fills up");
+    for change in
+        ["secret reports --only", "revoke reports read:other/", "confine reports --database 1", "disable reports"]
+    {
+        as_root(&cluster, &format!("user {change}"));
+    }
+    let version = admin.accounts().expect("root may")[0].version;
+    admin.remove_user("reports", version).expect("it needs no room");
+}
+
+#[test]
+fn at_the_limit_of_connections_an_admin_gets_in_through_tls_and_others_are_told_why_not() {
+    let mut cluster = Cluster::new(1).with_flags(&STEADY).with_flags(&["--max-connections", "20"]);
+    cluster.certify(env!("CARGO_BIN_EXE_apexkv").as_ref());
+    cluster.start_all();
+    let grants = Vec::from_iter(Grant::named("read", b""));
+    let user = User { secrets: vec![Hash::of(secret_of("leaky").as_bytes())], grants, ..User::default() };
+    let version = cluster.client(TIMEOUT).put_user("leaky", 0, &user).expect("root may");
+    let mut leaked = Vec::new();
+    let refusal = loop {
+        let stream = open_tls(&cluster.nodes[0].client_address, &cluster.scratch().join("certs"));
+        let mut redis = Redis::over(stream.expect("the port is open"));
+        match redis.call(&["AUTH", "leaky", secret_of("leaky")]).expect("a reply") {
+            Reply::Error(text) => break text,
+            _ => redis.subscribe("news"),
+        }
+        leaked.push(redis);
+    };
+    assert_eq!(refusal, "ERR max number of clients reached");
+    let text = wait_for("the problem", TIMEOUT, || problem(&cluster, "connections"));
+    assert!(text.contains(&format!("The user leaky has {}.", leaked.len())), "{text}");
+    cluster.client(TIMEOUT).put_user("leaky", version, &User { disabled: true, ..user }).expect("a spare slot is free");
+    for redis in leaked {
+        assert_closed(redis);
+    }
+}
