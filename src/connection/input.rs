@@ -112,7 +112,7 @@ impl ReceiveBuffer {
     }
 
     /// Whether a request has begun to arrive, if only within a large TLS record.
-    pub(super) fn has_partial_request(&self) -> bool {
+    pub(crate) fn has_partial_request(&self) -> bool {
         !self.bytes().is_empty() || self.needs_room_for_record()
     }
 

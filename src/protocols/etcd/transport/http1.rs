@@ -8,6 +8,7 @@ use super::head::{RequestHead, decimal, head_too_large};
 use super::response::{Body, ResponseHead, http_status, reason};
 use super::wakeups::ExchangeId;
 use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::memory::allowance;
 use crate::service::limits::HTTP_HEAD_BYTES_MAX;
 use std::io::Write;
 use std::time::{Instant, SystemTime};
@@ -59,7 +60,10 @@ enum Incoming {
 
 impl Carrier for Http1 {
     fn wants_input(&self) -> bool {
-        self.input.len() < HTTP_HEAD_BYTES_MAX
+        // No share is charged for this input, so a crowd reads little ahead of a request in progress.
+        let bytes_max =
+            if self.current.is_some() { allowance::buffer(HTTP_HEAD_BYTES_MAX) } else { HTTP_HEAD_BYTES_MAX };
+        self.input.len() < bytes_max
     }
 
     fn has_flow_control(&self) -> bool {
@@ -225,6 +229,7 @@ impl Current {
             self.exchange.end_input(Ok(()));
         }
         input.drain(..used);
+        input.shrink_to(allowance::buffer(usize::MAX));
     }
 
     /// Reads one element of the body. Returns what follows it and its length, or `None` if more bytes are needed.

@@ -73,7 +73,7 @@ impl Charge {
         }
         let total = self.memory.small_bytes.get() - self.small_bytes + bytes;
         let mut session = self.memory.session.borrow_mut();
-        let free = allowance::get().map_or(CONNECTION_FREE_BYTES, |allowance| CONNECTION_FREE_BYTES.min(allowance / 2));
+        let free = allowance::get().map_or(CONNECTION_FREE_BYTES, |allowance| CONNECTION_FREE_BYTES.min(allowance / 4));
         let needed = total.saturating_sub(free).next_multiple_of(allowance::buffer(STEP_BYTES));
         let more = needed.saturating_sub(session.bytes());
         if more == 0 || bytes < self.small_bytes {

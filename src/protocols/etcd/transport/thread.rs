@@ -16,7 +16,7 @@ use crate::protocols::etcd::call::Service;
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::runtime::bell::BellListener;
 use crate::runtime::grants::step::Step;
-use crate::runtime::memory;
+use crate::runtime::memory::{self, allowance};
 use crate::runtime::wake::Wake;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::replies::flusher::timespec;
@@ -31,6 +31,8 @@ use std::time::{Duration, Instant};
 
 /// Receives in one turn, if each fills the buffer. More would delay the replies.
 const RECEIVES_MAX: usize = 8;
+/// The connection's other calls stand still for so long at a time, while a TLS record waits for memory.
+const RECORD_WAIT: Duration = Duration::from_millis(100);
 /// Nothing is received while this much is unsent. It is more than a long reply takes, so that calls still arrive while
 /// one is sent.
 const UNSENT_BYTES_MAX: usize = 2 * OUTPUT_BYTES;
@@ -115,6 +117,8 @@ impl Socket<'_> {
         // A client that has hung up gets no grace, or its retries would pile up behind a long script.
         let hung_up_wait = self.node.shared.limits.request_timeout + Duration::from_millis(500);
         let mut give_up_at = None;
+        // Other connections wait behind a TLS record that has queued for memory.
+        let mut record_due = None;
         loop {
             if server.has_flow_control() {
                 // No exchange has this id.
@@ -129,14 +133,17 @@ impl Socket<'_> {
             if has_ended && (give_up_at.is_none() || !self.output.is_empty() || self.blocked_since.is_some()) {
                 give_up_at = Some(now + hung_up_wait);
             }
+            record_due = record_due
+                .or(Some(now + self.node.shared.limits.frame_time))
+                .filter(|_| self.input.has_queued_for_memory());
             let retry = self.send(now)?;
             let due = match turn {
                 Turn::Close => return Ok(()),
-                _ if give_up_at.is_some_and(|time| time <= now) => return Ok(()),
+                _ if earliest(give_up_at, record_due).is_some_and(|time| time <= now) => return Ok(()),
                 Turn::Full(_) if retry.is_none() => Some(now),
                 Turn::Full(due) | Turn::Wait(due) => {
                     let idle_from = self.note_idleness(&mut server, now);
-                    [due, retry, idle_from, give_up_at].into_iter().fold(None, earliest)
+                    [due, retry, idle_from, give_up_at, record_due].into_iter().fold(None, earliest)
                 }
             };
             let reading = if !has_ended && server.wants_input() && self.output.len() < UNSENT_BYTES_MAX {
@@ -197,7 +204,11 @@ impl Socket<'_> {
 
     /// Passes what has arrived to the server. Returns false at the end of the input.
     fn receive(&mut self, server: &mut HttpServer) -> io::Result<bool> {
+        let mut received = 0;
         for _ in 0..RECEIVES_MAX {
+            if self.input.has_partial_request() && !self.input.reserve(0, Instant::now() + RECORD_WAIT) {
+                break;
+            }
             let bytes = match self.input.receive() {
                 Ok(0) => return Ok(false),
                 Ok(bytes) => bytes,
@@ -205,7 +216,10 @@ impl Socket<'_> {
                 Err(error) => return Err(error.into()),
             };
             self.pass_input(server);
-            if bytes < idle_bytes() || !server.wants_input() || self.output.len() >= UNSENT_BYTES_MAX {
+            received += bytes;
+            // The server charges the input only in its next turn.
+            let has_enough = received >= allowance::buffer(usize::MAX);
+            if bytes < idle_bytes() || has_enough || !server.wants_input() || self.output.len() >= UNSENT_BYTES_MAX {
                 break;
             }
         }
