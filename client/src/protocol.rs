@@ -144,8 +144,9 @@
 //! | `1`, secret | logs in; later requests on the connection run as this user | |
 //! | `3`, expected version u64 (0: none), record | stores the user's record if it has this version; an empty one removes it | version u64 |
 //! | `4`, limit u32, cursor (a name, or empty) | lists users; the key is empty | a SCAN page of names and records |
+//! | `5` | asks this node who has used the older one of two secrets; the key is empty | JSON: [`crate::user::OldSecretReport`] |
 //!
-//! The last two require an admin. [`crate::user`] specifies the record format. A failed login changes nothing, but the
+//! The last three require an admin. [`crate::user`] specifies the record format. A failed login changes nothing, but the
 //! third failure closes the connection. A follower may return `NOT_LEADER` to a login, because it may not know the user
 //! yet. Clients should wait for the response to a login before they send requests.
 //!

@@ -208,6 +208,17 @@ tests:
           - { labels: '{alertname="ApexKVLinkMissing",cluster="b"}', value: 1 }
           - { labels: '{alertname="ApexKVReadOnly",cluster="b"}', value: 1 }
 
+  - name: a command that holds others up fires its own alert at once
+    interval: 30s
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="long_command"}', values: 0x19 2x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m30s
+        exp_samples: [{ labels: '{alertname="ApexKVLongCommand",cluster="b",instance="n1",cause="long_command"}', value: 1 }]
+
   - name: etcd writes fail among many reads, or are denied; a compacted revision is no failure
     interval: 1m
     input_series:

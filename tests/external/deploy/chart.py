@@ -55,6 +55,9 @@ def check_nodes(template: Command) -> None:
     advertising = output([*template, "--set=redis.advertiseBalancer=apexkv:6379"])
     expect("a balancer is advertised on request", 'APEXKV_ADVERTISE_BALANCER, value: "apexkv:6379"' in advertising, True)
     expect("a large number stays whole", "-bytes=67108864\n" in output([*template, "--set-json=settings.history-bytes=67108864"]), True)
+    for database in (0, 3):
+        confined = output([*template, f"--set=generateSecrets=true,users.jobs.database={database}"])
+        expect("a confined user gets its database", f"database:{database}\\nread-write:" in confined, True)
     expect("Jobs can be turned off", re.findall("kind: (Job|Role)", output([*template, "--set=rollout.enabled=false"])), [])
     extras = [f"--set={prefix}{key}[0].name=my-extra" for prefix in ("", "archiver.") for key in EXTRAS]
     expect("all extras pass through", output([*template, "--set=archiver.enabled=true", *extras]).count("my-extra"), len(extras))

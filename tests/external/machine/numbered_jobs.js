@@ -4,7 +4,7 @@ const fs = require("fs");
 const { setTimeout: sleep } = require("timers/promises");
 
 const password = fs.readFileSync("jobs.secret", "utf8").trim();
-const connection = { host: "127.0.0.1", port: 6379, username: "jobs", password };
+const connection = { host: "127.0.0.1", port: 6379, db: 3, username: "jobs", password };
 const report = (error) => console.log("error", error.message);
 const queue = new Queue("numbered", { connection }).on("error", report);
 const run = async (job) => console.log("ran", job.data.number);

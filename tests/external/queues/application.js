@@ -17,8 +17,10 @@ function recordErrors(emitter) {
 
 function address() {
   if (!process.env.QUEUE_SENTINELS) {
-    const { protocol, username, password, port } = new URL(process.env.QUEUE_URL);
-    return { host: HOST, port: Number(port), ...(password ? { username, password } : {}), ...(protocol === "rediss:" ? { tls: {} } : {}) };
+    const { protocol, username, password, port, pathname } = new URL(process.env.QUEUE_URL);
+    const login = password ? { username, password } : {};
+    const database = pathname.length > 1 ? { db: Number(pathname.slice(1)) } : {};
+    return { host: HOST, port: Number(port), ...login, ...database, ...(protocol === "rediss:" ? { tls: {} } : {}) };
   }
   const sentinels = process.env.QUEUE_SENTINELS.split(",").map((port) => ({ host: HOST, port: Number(port) }));
   return { sentinels, name: "apexkv" };

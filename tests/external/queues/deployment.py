@@ -114,7 +114,8 @@ class Deployment(ApexKV):
         endpoints = ",".join(f"{HOST}:{node_port}" for node_port in self.ports)
         command = [str(self.server), "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}", *tls]
         if listener:
-            process = self.scratch.start(["sh", "-c", 'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&0', "sh", *command], environment, listener.fileno())
+            inheriting = ["sh", "-c", 'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&0', "sh", *command]
+            process = self.scratch.start(inheriting, environment, listener.fileno())
         else:
             process = self.scratch.start(command, environment)
         self.scratch.wait_for("the proxy", lambda: socket.create_connection((HOST, port))).close()

@@ -17,6 +17,8 @@ The first seven parts are the default, and `make restart-test` runs the parts re
                   workers drain it without an error, that kept jobs can be cleaned, and that writes resume. It needs root
   backlog-upgrade like backlog, on disks that the release in --old has filled. Demands that the upgrade refuses nothing
   learner         like failover, but at a learner, so that any voter is killed
+  neighbours      behind the proxy, two copies of each queue as confined users, with equal names. Demands that neither
+                  notices the other's jobs, shutdown or flush
   stalls          on Redis and ApexKV, while disks stall. Only counts
   soak            for an hour, while one node is killed twice a minute. Demands the same as failover, and that the
                   memory, disk, threads and descriptors of the other nodes stay flat
@@ -50,6 +52,7 @@ from backlog import CASES, UPGRADES, on_ext4
 from cut_off import cut_off
 from deployment import Access
 from full import DELETIONS, QUEUES, when_full
+from neighbours import side_by_side
 from outage import through_outages
 from parts import at_learner, at_voter, compare_speed, with_redelivery
 from processes import Failure, Scratch, output
@@ -82,6 +85,7 @@ PARTS = {
     "backlog": Part(partial(on_ext4, CASES), list(CASES)),
     "backlog-upgrade": Part(partial(on_ext4, UPGRADES), list(UPGRADES)),
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
+    "neighbours": Part(side_by_side, JOB_QUEUES),
     "stalls": Part(compare_stalls, [*COMMON, "phpredis", "sidekiq-1s", "sidekiq-3s"]),
     "soak": Part(soak, [*JOB_QUEUES, "subscriber"]),
     "proxy-soak": Part(partial(soak, is_proxied=True), [*JOB_QUEUES, "subscriber"]),

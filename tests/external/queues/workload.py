@@ -77,10 +77,11 @@ class Worker(Process):
 
 
 class Application:
-    def __init__(self, scratch: Scratch, name: str, rate: float, environment: Mapping[str, str]) -> None:
+    def __init__(self, scratch: Scratch, name: str, rate: float, environment: Mapping[str, str], copy: str = "") -> None:
         self.name = name
+        self.file_name = name + copy
         self.program = PROGRAMS[name]
-        self.journal = Journal(scratch.folder / f"{name}.journal")
+        self.journal = Journal(scratch.folder / f"{self.file_name}.journal")
         self.exits = 0
         self.environment = {
             **environment,
@@ -91,7 +92,7 @@ class Application:
 
     def start_workers(self, scratch: Scratch, count: int | None = None) -> None:
         command = [*self.program.command, "work"]
-        log = scratch.folder / f"{self.name}-workers.log"
+        log = scratch.folder / f"{self.file_name}-workers.log"
         self.workers = [Worker(command, log, self.environment, subprocess.DEVNULL) for _ in range(count or self.program.workers)]
         scratch.processes += self.workers
 
@@ -111,12 +112,18 @@ class Application:
 
 class Workload:
     def __init__(
-        self, scratch: Scratch, names: Sequence[str], rate: float, environment: Mapping[str, str], ports: Mapping[str, int] | None = None
+        self,
+        scratch: Scratch,
+        names: Sequence[str],
+        rate: float,
+        environment: Mapping[str, str],
+        ports: Mapping[str, int] | None = None,
+        copy: str = "",
     ) -> None:
-        """With `ports`, each application connects to its own port."""
+        """With `ports`, each application connects to its own port. `copy` ends the names of the journals and logs."""
         self.scratch = scratch
         self.applications = [
-            Application(scratch, name, rate, {**environment, **at_port(ports[name])} if ports else environment) for name in names
+            Application(scratch, name, rate, {**environment, **at_port(ports[name])} if ports else environment, copy) for name in names
         ]
         for app in self.applications:
             app.start_workers(scratch)

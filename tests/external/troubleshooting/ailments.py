@@ -2,6 +2,7 @@
 
 import shutil
 import struct
+import threading
 import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -119,6 +120,18 @@ def many_clients(cluster: AilingCluster) -> None:
 @ailment("read_only", "the cluster is read-only", "ReadOnly")
 def fence(cluster: AilingCluster) -> None:
     cluster.write(["CONFIG", "SET", "read-only", "yes"])
+
+
+@ailment("long_command", "EVAL of the user .* other clients up", "LongCommand")
+def endless_script(cluster: AilingCluster) -> None:
+    def run_script_beside_counter() -> None:
+        script = threading.Thread(target=cluster.attempt, args=(0, ["EVAL", "while true do end", 0]))
+        script.start()
+        while script.is_alive():
+            cluster.attempt(0, ["INCR", "counter"])
+
+    cluster.restart(0, "--command-time", "4s")
+    cluster.load = run_script_beside_counter
 
 
 # ---- disks and data ----
