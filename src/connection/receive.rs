@@ -534,8 +534,10 @@ impl ReceiveLoop<'_> {
         self.input.consume(self.input.bytes().len());
         self.connection.replies.wait(Wait::Drained)?;
         self.connection.stop_sending().map_err(|_| Closed)?;
-        let deadline = Instant::now() + self.client.node().shared.limits.linger_time;
-        let deadline = self.connection.spare_deadline.map_or(deadline, |spare| spare.min(deadline));
+        let is_spare = self.connection.spare_deadline.is_some();
+        let linger_time =
+            if is_spare { spare_slot::SPARE_LINGER_TIME } else { self.client.node().shared.limits.linger_time };
+        let deadline = Instant::now() + linger_time;
         let mut discarded = Vec::with_capacity(8 << 10);
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             self.set_timeout(left)?;

@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 pub(crate) const SPARE_SLOTS: usize = 16;
 /// The time for the handshake and the login.
 pub(crate) const SPARE_LOGIN_TIME: Duration = Duration::from_secs(2);
+/// How long a refused client keeps its slot, so that its error arrives before any reset.
+pub(super) const SPARE_LINGER_TIME: Duration = Duration::from_millis(50);
 
 /// Receives until the input has any bytes more. Returns false at the `deadline`, at the end of the input, or when the
 /// buffer is full.

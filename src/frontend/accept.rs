@@ -112,20 +112,27 @@ impl Port {
     }
 
     /// Without users there is no admin to wait for, and without TLS the overflow thread can send the error. An admin that
-    /// has become idle in a spare slot is closed.
+    /// has become idle in a spare slot is closed. If no spare slot is free, so is the oldest client without a login.
     fn has_spare_slot(&self) -> bool {
         let node = &self.host.node;
         if !node.users.require_login() && node.tls.is_none() {
             return false;
         }
         let mut spare = self.connections.all();
+        let open_count = spare.len();
         spare.retain(|connection| connection.spare_deadline.is_some());
         for connection in &spare {
             if connection.is_idle() && connection.spare_deadline < Some(Instant::now()) {
                 connection.stop_receiving();
             }
         }
-        spare.len() < SPARE_SLOTS
+        if spare.len() < SPARE_SLOTS {
+            return true;
+        }
+        spare.retain(|connection| connection.transport.caller.is_unauthenticated());
+        let Some(oldest) = spare.iter().min_by_key(|connection| connection.spare_deadline) else { return false };
+        oldest.stop_receiving();
+        self.connections.wait_until_at_most(open_count - 1, EVICTION_TIMEOUT) < open_count
     }
 
     fn lacks_memory_for(&self, address: IpAddr) -> bool {

@@ -93,7 +93,7 @@ class ChargedNodes(Nodes):
 
     def charged(self) -> list[int]:
         local, remote = queued_bytes()
-        nodes = zip(self.nodes, self.ports, self.etcd_ports)
+        nodes = zip(self.nodes, self.ports, self.etcd_ports, strict=True)
         charged = [resident_bytes(process) + local[port] + local[etcd_port] for process, port, etcd_port in nodes]
         links = sum(remote[port] for port in self.ports)
         return [*charged, resident_bytes(self.proxy) + local[self.proxy_port] + links if self.proxy else 0]

@@ -91,7 +91,8 @@ fn subject<'a>(kind: &str, topic: TopicName<'a>) -> Option<(u8, &'a [u8])> {
 /// Returns the permissions that decide about a name, unless the name is outside the client's space.
 fn permissions_for<'a>(access: &'a Access, topic: TopicName<'_>) -> Option<&'a Permissions> {
     if access.confinement().is_none() {
-        return (topic.space == 0).then_some(access);
+        let names_other_space = is_reserved(topic.name) && TopicName::parse(&topic.stored()).space != 0;
+        return (topic.space == 0 && !names_other_space).then_some(access);
     }
     // A reserved name could stand for a name of another space.
     if topic.space != access.space() || is_reserved(topic.name) {

@@ -117,7 +117,7 @@ impl Principal {
         let (detail, is_counted_by_reply) = match path {
             LoginPath::Redis => ("redis", true),
             LoginPath::Native => ("native", true),
-            LoginPath::Etcd => ("etcd", false),
+            LoginPath::Etcd => ("etcd", true),
             LoginPath::Http => ("http", false),
             LoginPath::Preamble => ("proxy", false),
             LoginPath::SpareSlot => ("spare slot", false),

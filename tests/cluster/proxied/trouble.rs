@@ -61,7 +61,7 @@ fn a_full_leader_refuses_new_connections_and_keeps_the_status_link() {
         }
         admitted.push(redis);
     };
-    assert!(refusal.starts_with("-ERR") && refusal.contains("--max-connections"), "{refusal}");
+    assert_eq!(refusal, "-ERR max number of clients reached");
     wait_until("the log has the remedy", || proxy.log().contains("--max-connections"));
     assert!(!proxy.log().contains("the leader is gone"));
 }

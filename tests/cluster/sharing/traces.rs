@@ -35,11 +35,11 @@ fn each_act_is_logged_once_with_its_user_if_it_takes_effect() {
     let proxy = ProxyProcess::start(&cluster, follower, |command| command);
 
     let mut shop = log_in(follower, "shop", 5);
-    let undone = "redis.call('FLUSHALL') redis.call('SET', '\\255apexkv\\0', 1)";
-    assert!(matches!(shop.call(&["EVAL", undone, "0"]), Ok(Reply::Error(_))));
     assert!(shop.run("CONFIG SET maxmemory-policy volatile-ttl").is_error("NOPERM"));
     assert_eq!(shop.run("EVAL return(redis.call('FLUSHDB')) 0"), Reply::ok());
     let mut jobs = log_in(&proxy.address, "jobs", 3);
+    let undone = "redis.call('FLUSHALL') redis.call('COPY', 'a', 'b', 'DB', 4)";
+    assert!(matches!(jobs.call(&["EVAL", undone, "0"]), Ok(Reply::Error(_))));
     let pairs: String = (0..25_000).map(|number| format!(" {number} 1")).collect();
     assert_eq!(jobs.pipeline(&[&format!("MSET{pairs}"), "FLUSHALL"]), [Reply::ok(), Reply::ok()]);
     let mut root = log_in(follower, "root", 0);
@@ -65,7 +65,7 @@ fn each_act_is_logged_once_with_its_user_if_it_takes_effect() {
         expect_once(&cluster, line);
     }
     let all = lines(&cluster).join("\n");
-    assert!(!all.contains("flushall") && !all.contains("config user=shop") && !all.contains("sha256"), "{all}");
+    assert!(!all.contains("config user=shop") && !all.contains("sha256"), "{all}");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 """The parts of run.py that restart or kill all nodes in turn, so that each client loses its own server."""
 
 import random
-import socket
 import re
+import socket
 import time
 from argparse import Namespace
 from collections import Counter

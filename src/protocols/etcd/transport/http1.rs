@@ -61,8 +61,9 @@ enum Incoming {
 impl Carrier for Http1 {
     fn wants_input(&self) -> bool {
         // No share is charged for this input, so a crowd reads little ahead of a request in progress.
-        let bytes_max =
-            if self.current.is_some() { allowance::buffer(HTTP_HEAD_BYTES_MAX) } else { HTTP_HEAD_BYTES_MAX };
+        let is_in_line = |current: &Current| matches!(current.incoming, Incoming::ChunkSize | Incoming::Trailers);
+        let awaits_line = self.current.as_ref().is_none_or(is_in_line);
+        let bytes_max = if awaits_line { HTTP_HEAD_BYTES_MAX } else { allowance::buffer(HTTP_HEAD_BYTES_MAX) };
         self.input.len() < bytes_max
     }
 
