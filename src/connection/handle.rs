@@ -1,6 +1,7 @@
 //! A connection as other threads see it.
 
 use crate::connection::attachment::framing::Framing;
+use crate::connection::attachment::must_withhold;
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::node::NodeContext;
 use crate::net::sockets::NonBlocking;
@@ -8,6 +9,7 @@ use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
 use crate::service::budgets::input_budget::InputBudget;
 use crate::service::replies::reply_queue::{ReplyQueue, ReplySink};
+use crate::service::replies::slots::ReplySlots;
 use crate::service::users::caller::Caller;
 use apexkv_client::tls::session::TlsSession;
 use parking_lot::Mutex;
@@ -92,6 +94,17 @@ impl ReplySink for Transport {
         if let Some(framing) = self.framing.get() {
             framing.note_push();
         }
+    }
+
+    fn add_checkpoint(&self, frames: &[u8], slots: &ReplySlots) -> bool {
+        let framing = self.framing.get().expect("only a proxy's attachment has checkpoints");
+        let is_returned = slots.returned.first().is_some();
+        if is_returned || must_withhold(|status| slots.statuses().contains(status), || framing.is_current()) {
+            framing.detach();
+            return false;
+        }
+        framing.add_frames(|out| out.extend_from_slice(frames));
+        true
     }
 
     fn buffered(&self) -> usize {

@@ -3,7 +3,7 @@
 
 use crate::connection::attachment::frames::{FrameKind, HEADER_BYTES, read_header};
 use crate::connection::attachment::{CHECKPOINT_INTERVAL, Exit};
-use crate::connection::client::ConnectedClient;
+use crate::connection::client::{ConnectedClient, QUIET_TIME};
 use crate::connection::frame_clock::FrameClock;
 use crate::connection::input::ReceiveBuffer;
 use crate::runtime::grants::step;
@@ -11,6 +11,7 @@ use crate::service::budgets::input_budget::FREE_BYTES;
 use crate::service::replies::flusher::timespec;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
+use std::io;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
@@ -19,6 +20,17 @@ const NO_MEMORY: Exit =
     Exit::End("the leader has too little receive memory left; send smaller requests, or give the nodes more memory");
 const NO_LOGIN: Exit = Exit::End("the application has sent a large request before its login");
 
+/// How a thread waits for the proxy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sleep {
+    /// For [`QUIET_TIME`] in a plain receive, which saves a system call.
+    Brief,
+    /// For a second.
+    Long,
+    /// For a second, or until the bell rings or a push is queued.
+    Idle,
+}
+
 pub(crate) struct ProxyInput<'a> {
     pub(crate) wire: &'a mut ReceiveBuffer,
     /// Runs while input waits for the proxy.
@@ -26,8 +38,9 @@ pub(crate) struct ProxyInput<'a> {
 }
 
 impl<'a> ProxyInput<'a> {
-    pub(crate) fn new(wire: &'a mut ReceiveBuffer) -> ProxyInput<'a> {
-        ProxyInput { wire, clock: None }
+    pub(crate) fn new(wire: &'a mut ReceiveBuffer) -> io::Result<ProxyInput<'a>> {
+        wire.socket().set_receive_timeout(Some(QUIET_TIME))?;
+        Ok(ProxyInput { wire, clock: None })
     }
 
     /// Restarts the time limit of the buffered input.
@@ -45,15 +58,20 @@ impl<'a> ProxyInput<'a> {
         if now < deadline { Ok(deadline) } else { Err(LATE) }
     }
 
-    /// Sleeps for at most a second, and receives what has arrived. The bell and pushes wake a thread that `is_idle`.
-    fn receive(&mut self, client: &ConnectedClient, is_idle: bool) -> Result<(), Exit> {
-        step::pause();
+    /// Sleeps in poll(2), and returns whether input has arrived.
+    fn poll_input(&self, client: &ConnectedClient, sleep: Sleep) -> bool {
         let socket = PollFd::new(self.wire.socket(), PollFlags::IN);
         let mut sources = [socket.clone(), client.bell.poll_entry(&socket), self.wire.push_entry(&socket)];
-        let count = if is_idle { sources.len() } else { 1 };
+        let count = if sleep == Sleep::Idle { sources.len() } else { 1 };
         // Ignore errors: after an interruption, nothing is reported as ready.
         let _ = poll(&mut sources[..count], Some(&timespec(CHECKPOINT_INTERVAL)));
-        if sources[0].revents().is_empty() {
+        !sources[0].revents().is_empty()
+    }
+
+    /// Sleeps, and receives what has arrived.
+    fn receive(&mut self, client: &ConnectedClient, sleep: Sleep) -> Result<(), Exit> {
+        step::pause();
+        if sleep != Sleep::Brief && !self.poll_input(client, sleep) {
             return Ok(());
         }
         if !self.wire.bytes().is_empty() {
@@ -71,10 +89,10 @@ impl<'a> ProxyInput<'a> {
     pub(crate) fn poll_header(
         &mut self,
         client: &ConnectedClient,
-        is_idle: bool,
+        sleep: Sleep,
     ) -> Result<Option<(FrameKind, usize)>, Exit> {
         if self.wire.bytes().len() < HEADER_BYTES {
-            self.receive(client, is_idle)?;
+            self.receive(client, sleep)?;
         }
         let Some(header) = read_header(self.wire.bytes())? else { return Ok(None) };
         self.wire.consume(HEADER_BYTES);
@@ -90,7 +108,7 @@ impl<'a> ProxyInput<'a> {
     /// Takes a hang-up that has arrived together with the last frame. Other threads see only the socket.
     pub(crate) fn take_hang_up(&mut self, client: &ConnectedClient) -> Result<(), Exit> {
         if read_header(self.wire.bytes())? == Some((FrameKind::HangUp, 0)) {
-            self.poll_header(client, false)?;
+            self.poll_header(client, Sleep::Long)?;
         }
         Ok(())
     }
@@ -103,7 +121,7 @@ impl<'a> ProxyInput<'a> {
     ) -> Result<(FrameKind, usize), Exit> {
         loop {
             self.deadline(client, buffered)?;
-            if let Some(header) = self.poll_header(client, false)? {
+            if let Some(header) = self.poll_header(client, Sleep::Long)? {
                 return Ok(header);
             }
             if client.attachment.as_ref().is_some_and(|attachment| !attachment.framing.is_current()) {
@@ -128,7 +146,7 @@ impl<'a> ProxyInput<'a> {
         while buffer.bytes().len() < end {
             let deadline = self.deadline(client, buffer)?;
             if self.wire.bytes().is_empty() {
-                self.receive(client, false)?;
+                self.receive(client, Sleep::Long)?;
                 continue;
             }
             if !buffer.reserve(needed, deadline) {

@@ -1,29 +1,26 @@
-//! The executor path. While a client has commands in the executor, its next commands *piggyback* on them, even reads
-//! and blind writes, because each change of path would cost a commit.
+//! The executor path. Each change of path would cost a commit. So the reads and blind writes of a client *piggyback* on
+//! its commands that belong here: on those that have arrived behind them, and on those that are still in the executor.
 //!
-//! A numbered batch also comes here if it has a read before a write, because only the executor records replies.
+//! A read before a write belongs here too, unless the direct path can look it up in the order of the log. In a numbered
+//! batch it cannot, because only the executor records replies.
 
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{
-    EXECUTOR_WINDOW_BYTES, Interrupt, Piggybacked, Pipeline, Requester, Scope, WritePath, push_done,
-};
+use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Pipeline, Requester, Scope, WritePath, push_done};
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
-use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, PUBLISH, READ};
+use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, POINT, PUBLISH, READ};
 use crate::runtime::deadline::Deadline;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
+use crate::service::limits::ARGUMENT_OVERHEAD;
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
 use crate::service::scripts::long_work::ExecutorKind;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// After this many piggybacked commands or bytes in a row, the client waits once and returns to the direct path.
-const PIGGYBACK_COUNT_MAX: usize = 1_024;
-const PIGGYBACK_BYTES_MAX: usize = 256 << 10;
-/// A larger command never piggybacks: it would need its own entry anyway, and the direct path has higher limits.
-const PIGGYBACK_ARGS_MAX: usize = 64;
-const PIGGYBACK_SIZE_MAX: usize = 4 << 10;
+/// Once the commands that have piggybacked in a row weigh this much, the client waits once and returns to the direct
+/// path. A heavier command never piggybacks, because the direct path has higher limits.
+const PIGGYBACK_WEIGHT_MAX: usize = EXECUTOR_WINDOW_BYTES / 2;
 
 fn needs_executor(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     if request.has(PUBLISH) {
@@ -32,28 +29,70 @@ fn needs_executor(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     !request.has(READ) && !request.has(BLIND)
 }
 
-fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes, is_for_recording }: Piggybacked) -> bool {
-    let Some(call) = request.call() else { return false };
-    let size_max = if is_for_recording { PIGGYBACK_BYTES_MAX } else { PIGGYBACK_SIZE_MAX };
-    let is_small = call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= size_max;
-    is_small && !request.has(DIRECT) && count < PIGGYBACK_COUNT_MAX && bytes < PIGGYBACK_BYTES_MAX
+/// How a request relates to the executor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fit {
+    /// The request needs the executor, or would cut the direct writes of its pipeline in two.
+    Belongs,
+    /// The request may piggyback, and has this weight.
+    May(usize),
+    Never,
 }
 
-const FOR_RECORDING: Piggybacked = Piggybacked { count: 0, bytes: 0, is_for_recording: true };
-
-/// Whether the next request goes to the executor so that the reply to a read is recorded.
-fn is_for_recording(pipeline: &Pipeline, request: &Request<'_>) -> bool {
-    let has_such_read = pipeline.numbered.as_ref().is_some_and(|batch| batch.has_read_before_write(pipeline.number));
-    has_such_read && may_piggyback(request, FOR_RECORDING)
-}
-
-/// Whether the client's next request goes to the executor.
-pub(super) fn takes(pipeline: &Pipeline, request: &Request<'_>) -> bool {
-    let is_busy = || !pipeline.replies.with(|slots| slots.satisfies(Wait::Writes));
-    if needs_executor(pipeline, request) || is_for_recording(pipeline, request) {
-        return true;
+/// `precedes_write` says whether a write has arrived behind the request.
+fn fit_of(pipeline: &Pipeline, request: &Request<'_>, precedes_write: bool) -> Fit {
+    if request.done().is_some() {
+        return Fit::May(0);
     }
-    pipeline.path == WritePath::Executor && may_piggyback(request, pipeline.piggybacked) && is_busy()
+    if needs_executor(pipeline, request) {
+        return Fit::Belongs;
+    }
+    let weight = request.memory() + request.call().map_or(0, |call| call.args.len()) * ARGUMENT_OVERHEAD;
+    if request.has(DIRECT) || weight > PIGGYBACK_WEIGHT_MAX {
+        return Fit::Never;
+    }
+    let joins_direct_writes = request.has(BLIND) || (request.has(POINT) && pipeline.numbered.is_none());
+    if precedes_write && !joins_direct_writes { Fit::Belongs } else { Fit::May(weight) }
+}
+
+/// Returns the fit of each request.
+fn fits<'a>(pipeline: &'a Pipeline, requests: &'a [Request<'_>]) -> impl Iterator<Item = Fit> {
+    let last_write = requests.iter().rposition(Request::writes).unwrap_or(0);
+    requests.iter().enumerate().map(move |(at, request)| fit_of(pipeline, request, at < last_write))
+}
+
+/// Returns the weight of the commands that have piggybacked in a row, if they are still in the executor.
+fn piggybacked_weight(pipeline: &Pipeline) -> Option<usize> {
+    let is_busy = || !pipeline.replies.with(|slots| slots.satisfies(Wait::Writes));
+    (pipeline.path == WritePath::Executor && is_busy()).then_some(pipeline.piggybacked_weight)
+}
+
+/// Whether a command would have to wait for a long run. The release of a lock must not wait there without need.
+fn is_held_up(pipeline: &Pipeline) -> bool {
+    pipeline.node.shared.holdups.long_run(Instant::now()).is_some()
+}
+
+/// Whether the first of these requests goes to the executor.
+pub(super) fn takes(pipeline: &Pipeline, requests: &[Request<'_>]) -> bool {
+    let mut weight = 0;
+    for (at, fit) in fits(pipeline, requests).enumerate() {
+        match fit {
+            Fit::Belongs => return needs_executor(pipeline, &requests[0]) || !is_held_up(pipeline),
+            Fit::May(own) if weight + own <= PIGGYBACK_WEIGHT_MAX => weight += own,
+            Fit::May(_) | Fit::Never => break,
+        }
+        if at == 0 && piggybacked_weight(pipeline).is_some_and(|before| before + weight <= PIGGYBACK_WEIGHT_MAX) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Whether all these requests may piggyback on a later one.
+pub(super) fn may_take_all(pipeline: &Pipeline, requests: &[Request<'_>]) -> bool {
+    let weight_of = |fit| if let Fit::May(weight) = fit { Some(weight) } else { None };
+    let weight: Option<usize> = fits(pipeline, requests).map(weight_of).sum();
+    weight.is_some_and(|weight| weight <= PIGGYBACK_WEIGHT_MAX) && !is_held_up(pipeline)
 }
 
 /// Submits the first request to the executor, with the following ones that can join it. Returns their number.
@@ -63,38 +102,26 @@ pub(super) fn run(
     requests: &[Request<'_>],
     sender: &Requester<'_>,
 ) -> Result<usize, Interrupt> {
-    let mut piggybacked = if is_for_recording(pipeline, &requests[0]) {
-        FOR_RECORDING
-    } else if pipeline.path == WritePath::Executor {
-        pipeline.piggybacked
-    } else {
-        Piggybacked::default()
-    };
+    let mut piggybacked = piggybacked_weight(pipeline).unwrap_or(0);
     let arrived = Instant::now();
     let mut slots = Vec::new();
     let mut works = Vec::new();
     let mut cost = 0;
     let mut count = 0;
-    for request in requests {
+    for (request, fit) in requests.iter().zip(fits(pipeline, requests)) {
         if let Some(reply) = request.done() {
             push_done(&mut slots, request, reply);
             count += 1;
             continue;
         }
-        let must_execute = needs_executor(pipeline, request);
-        let is_piggybacked = !must_execute && may_piggyback(request, piggybacked);
-        let may_join = cost < EXECUTOR_WINDOW_BYTES && (must_execute || is_piggybacked);
-        // A write that turns out to read, like SET with GET, comes first and is taken even if it may not piggyback.
-        if count > 0 && !may_join {
-            break;
-        }
+        piggybacked = match fit {
+            _ if cost >= EXECUTOR_WINDOW_BYTES => break,
+            Fit::May(weight) if piggybacked + weight <= PIGGYBACK_WEIGHT_MAX => piggybacked + weight,
+            Fit::May(_) | Fit::Never if count > 0 => break,
+            // A write that turns out to read, like SET with GET, comes first and is taken even if it may not piggyback.
+            _ => 0,
+        };
         let bytes = request.memory();
-        if is_piggybacked {
-            piggybacked.count += 1;
-            piggybacked.bytes += bytes;
-        } else {
-            piggybacked = Piggybacked::default();
-        }
         // Charge the bytes twice: for the command and for its entry.
         let pending = PendingRequest {
             cost: (REQUEST_OVERHEAD + 2 * bytes) as u32,
@@ -144,7 +171,7 @@ pub(super) fn run(
     let fixed = || Deadline::timeout_ms(Instant::now(), ticket.timeout_ms).frozen();
     let deadline = pipeline.deadline(timeout_ms).unwrap_or_else(fixed);
     let commands = Commands { client: Arc::as_ptr(&pipeline.replies) as u64, jobs, deadline };
-    pipeline.piggybacked = piggybacked;
+    pipeline.piggybacked_weight = piggybacked;
     pipeline.push(slots);
     if !sender.principal.is_system {
         pipeline.node.shared.holdups.note_arrival(pipeline.replies.id(), arrived);

@@ -94,15 +94,6 @@ pub(super) enum WritePath {
     Executor,
 }
 
-/// The consecutive commands of a client that went to the executor without needing it.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Piggybacked {
-    pub(super) count: usize,
-    pub(super) bytes: usize,
-    /// They follow no command that needs the executor. They are there so that an entry records their replies.
-    pub(super) is_for_recording: bool,
-}
-
 /// The requests of one client. Only one thread at a time uses it.
 pub(crate) struct Pipeline {
     pub(crate) node: Arc<NodeContext>,
@@ -118,7 +109,8 @@ pub(crate) struct Pipeline {
     /// timeout starts when its request is dispatched.
     pub(super) since: Option<Instant>,
     pub(super) path: WritePath,
-    pub(super) piggybacked: Piggybacked,
+    /// The weight of the last commands in a row that went to the executor without belonging there.
+    pub(super) piggybacked_weight: usize,
     /// The first slot that was pushed after the current requests had arrived.
     pub(super) arrival: SlotId,
     /// Whether the current requests have been checked for overdue keys.
@@ -139,7 +131,7 @@ impl Pipeline {
             numbered: None,
             since: None,
             path: WritePath::None,
-            piggybacked: Piggybacked::default(),
+            piggybacked_weight: 0,
             arrival: 0,
             has_checked_expiry: false,
             collects_own_entries: false,

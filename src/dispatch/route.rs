@@ -72,19 +72,25 @@ fn choose_path(
         }
     }
     expire::remove_overdue(pipeline, attached, arrived)?;
-    if execute::takes(pipeline, first) {
+    if execute::takes(pipeline, requests) {
         return execute::run(pipeline, attached, requests, sender);
     }
     // Point reads before a blind write join its batch, unless their replies must be recorded.
     let numbers = WriteNumbers::of(pipeline);
     let direct = match numbers {
-        WriteNumbers::Logged(_) => requests.iter().take_while(|request| request.has(BLIND)).count(),
+        WriteNumbers::Logged(_) => {
+            requests.iter().take_while(|request| request.has(BLIND) || request.done().is_some()).count()
+        }
         _ => requests.len(),
     };
     let direct = &requests[..direct];
     let after_point_reads = direct.iter().find(|request| !request.has(POINT) && request.done().is_none());
     if after_point_reads.is_some_and(|request| request.has(BLIND)) {
         match WriteBatch::build(&node.shared, node.level(), direct, &sender.access, numbers) {
+            Ok(batch) if batch.precedes_executor && execute::may_take_all(pipeline, batch.requests) => {
+                drop(batch);
+                return execute::run(pipeline, attached, requests, sender);
+            }
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}
             Err(Stop::Error(fault) | Stop::Abort(fault)) if !matches!(fault.kind, FaultKind::Forbidden { .. }) => {

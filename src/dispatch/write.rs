@@ -70,6 +70,8 @@ struct AwaitedRequest<'a> {
 /// Consecutive requests that end with a write, prepared for the Raft thread.
 pub(crate) struct WriteBatch<'a> {
     pub(crate) requests: &'a [Request<'a>],
+    /// Whether the batch ends because the next write has turned out to need the executor.
+    pub(super) precedes_executor: bool,
     slots: Vec<ReplySlot>,
     /// Their slot ids are relative to the batch until it is submitted.
     events: Vec<event::Request>,
@@ -92,6 +94,7 @@ impl<'a> WriteBatch<'a> {
     ) -> Result<WriteBatch<'a>, Stop> {
         let mut batch = WriteBatch {
             requests: &[],
+            precedes_executor: false,
             slots: Vec::with_capacity(requests.len()),
             events: Vec::with_capacity(requests.len()),
             awaited: Vec::new(),
@@ -141,6 +144,7 @@ impl<'a> WriteBatch<'a> {
                 if batch.requests.is_empty() {
                     return Err(stop);
                 }
+                batch.precedes_executor = matches!(stop, Stop::NeedsExecutor);
                 break;
             };
             if let WriteNumbers::Logged(first) = numbers {
@@ -151,6 +155,7 @@ impl<'a> WriteBatch<'a> {
                     if at == 0 {
                         return Err(Stop::NeedsExecutor);
                     }
+                    batch.precedes_executor = true;
                     break;
                 }
                 let fits = append_direct(&mut blind.records, start, id);
@@ -220,7 +225,7 @@ impl<'a> WriteBatch<'a> {
         attached: &Attached,
         sender: &Requester<'_>,
     ) -> Result<usize, Interrupt> {
-        let WriteBatch { requests, slots, mut events, awaited, mut records, timed, cost, arrived } = self;
+        let WriteBatch { requests, slots, mut events, awaited, mut records, timed, cost, arrived, .. } = self;
         let admission = Arc::clone(&pipeline.node.outlet.memory.in_flight);
         // Later batches could overtake one that waits for a segment of its own, so nothing else may be in flight with
         // it.

@@ -3,6 +3,7 @@
 use crate::executor::cold_jobs::start_load;
 use crate::executor::job::{Finished, Job, Retry, ScheduledJob};
 use crate::executor::loader::LoadBudget;
+use crate::executor::places::Places;
 use crate::executor::ran::{RanCommand, RunResult, note_long_abort, run_job};
 use crate::executor::reservations::KeyReservations;
 use crate::executor::reserved_keys::OtherExecutor;
@@ -50,7 +51,7 @@ pub(super) enum TurnEnd {
 /// Why a command cannot take effect in this batch.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Obstacle {
-    /// Another group uses this key, or the other executor has reserved it.
+    /// Another group uses this key, an earlier place holds it, or the other executor has reserved it.
     Key(Key),
     /// See [`Reason::Overtaken`]. The command can run in the next batch.
     Overtaken,
@@ -87,6 +88,11 @@ impl<J> ClientQueue<J> {
             Some((Obstacle::Key(key), _)) => Some(key),
             Some((Obstacle::Overtaken, _)) | None => None,
         }
+    }
+
+    /// Returns how many different obstacles the first command has met in a row.
+    pub(super) fn wait_count(&self) -> u32 {
+        self.waits.as_ref().map_or(0, |(_, count)| *count)
     }
 
     /// Counts a wait of the first command, and returns whether that command has now waited too often.
@@ -141,16 +147,18 @@ pub(super) struct TurnContext<'a> {
     pub(super) now: Instant,
     /// The keys of the entries in flight, with the clients that wait for them.
     pub(super) busy: &'a HashMap<Key, Vec<u64>, RandomState>,
+    pub(super) places: &'a Places,
     pub(super) other: &'a OtherExecutor,
     pub(super) reservations: &'a KeyReservations,
     pub(super) load_budget: &'a LoadBudget,
 }
 
 impl TurnContext<'_> {
-    /// Returns the key if an entry in flight uses it, or the other executor has reserved it.
-    fn busy_key(&self, key: &[u8]) -> Option<Key> {
-        match self.busy.get_key_value(key) {
-            Some((key, _)) => Some(Arc::clone(key)),
+    /// Returns the key if it is an obstacle for this client.
+    fn busy_key(&self, key: &[u8], client: u64) -> Option<Key> {
+        let in_flight = self.busy.get_key_value(key).map(|(key, _)| key);
+        match in_flight.or_else(|| self.places.earlier_holder(key, client).map(|(key, _)| key)) {
+            Some(key) => Some(Arc::clone(key)),
             None => self.other.has_reserved(key, self.now).then(|| Key::from(key)),
         }
     }
@@ -228,7 +236,7 @@ impl<'a, J: Job> ClientTurn<'a, J> {
         let key = job.likely_key()?;
         let cells = &self.batch.cells;
         let follows = || job.may_follow() && cells.chain_end(key).is_some();
-        self.context.busy_key(key).or_else(|| cells.claimed(key).filter(|_| !follows()))
+        self.context.busy_key(key, self.client).or_else(|| cells.claimed(key).filter(|_| !follows()))
     }
 
     /// Runs the client's first command once, and notes in its task how a further run must differ.
@@ -239,7 +247,7 @@ impl<'a, J: Job> ClientTurn<'a, J> {
         let can_confirm = start.term > 0;
         let is_checked = can_confirm && task.torn_runs < TORN_RUNS_MAX;
         let read_checks = is_checked.then(|| ReadChecks::since(start.applied));
-        let busy = |key: &[u8]| self.context.busy_key(key);
+        let busy = |key: &[u8]| self.context.busy_key(key, self.client);
         let mut base = Base { source: self.node, busy: &busy, now: start.time, expired_at, can_confirm, read_checks };
         let mut overlay = Overlay::new(&mut self.batch.cells, &mut base, self.group, shared);
         // Other writers wait for a reserved key, so its run must come to an end.

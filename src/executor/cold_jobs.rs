@@ -1,6 +1,6 @@
 //! Jobs whose run has ended at a cold value. Their clients are parked until the values are loaded.
 
-use crate::executor::job::{ColdJob, Job, ScheduledJob};
+use crate::executor::job::{ColdJob, Job, NamedKeys, ScheduledJob};
 use crate::executor::loader::{Load, LoadBudget};
 use crate::executor::source::BatchSource;
 use crate::keyspace::cold_reads::ColdReads;
@@ -42,7 +42,7 @@ pub(super) fn start_load<J: Job>(
     if since.is_none() {
         let mut keys_left = ANTICIPATED_KEYS_MAX;
         for task in pipeline.iter().take(ANTICIPATED_KEYS_MAX) {
-            task.job.for_each_key(&mut |key| {
+            task.job.for_each_key(NamedKeys::Read, &mut |key| {
                 if keys_left > 0 {
                     keys_left -= 1;
                     reads.anticipate(key, node);

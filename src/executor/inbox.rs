@@ -1,6 +1,6 @@
 //! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
-use crate::executor::job::{Job, JobOutcome};
+use crate::executor::job::{Job, JobOutcome, NamedKeys};
 use crate::executor::numbered::NumberedRequest;
 use crate::executor::solo::SoloJob;
 use crate::keyspace::command::{Call, KeySpec, flags};
@@ -159,10 +159,10 @@ impl Job for ExecutorJob {
         }
     }
 
-    fn for_each_key(&self, visit: &mut dyn FnMut(&[u8])) {
+    fn for_each_key(&self, which: NamedKeys, visit: &mut dyn FnMut(&[u8])) {
         let ExecutorJob::Client(job) = self else { return };
         let mut visit_call = |Call { command, args }: &Call<'_>| {
-            if command.has(flags::BLIND) {
+            if which == NamedKeys::Read && command.has(flags::BLIND) {
                 return;
             }
             let mut visit_name = |name: &[u8]| visit(&database_key(args.database, name));

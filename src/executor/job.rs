@@ -15,6 +15,13 @@ use crate::service::users::access::Access;
 use std::sync::Arc;
 use std::time::Instant;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NamedKeys {
+    All,
+    /// Without those of blind writes.
+    Read,
+}
+
 /// A command, transaction or script. It may run several times, and must keep no state between runs.
 pub(crate) trait Job {
     type Output;
@@ -28,8 +35,8 @@ pub(crate) trait Job {
     /// Returns a key that the job will probably use. The job does not run while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
 
-    /// Visits the stored keys that the job names and may read.
-    fn for_each_key(&self, _visit: &mut dyn FnMut(&[u8])) {}
+    /// Visits the stored keys that the job names.
+    fn for_each_key(&self, _which: NamedKeys, _visit: &mut dyn FnMut(&[u8])) {}
 
     /// Whether the job is a put that may follow another put of the same key in one batch.
     fn may_follow(&self) -> bool {

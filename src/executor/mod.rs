@@ -23,6 +23,7 @@
 //! | `inbox`, `thread` | an executor thread and its messages |
 //! | `cold_jobs`, `loader` | jobs that wait for values outside the page cache, and the thread that reads those |
 //! | `pace` | reports long work, and lets its replies out before the next batch |
+//! | `places` | the keys for which a waiting command keeps its place |
 //! | `reservations`, `reserved_keys` | the keys that a command reserves after conflicts, and the writers that wait for them |
 
 mod client_turn;
@@ -36,6 +37,7 @@ pub(crate) mod job;
 pub(crate) mod loader;
 pub(crate) mod numbered;
 mod pace;
+mod places;
 mod ran;
 pub(crate) mod reservations;
 pub(crate) mod reserved_keys;

@@ -5,7 +5,7 @@
 //! holds all earlier replies of its batch,** also those of reads, errors and writes that changed nothing. After a reply
 //! that no entry records, the next write and all that follows it are *returned*, and their node sends them anew.
 
-use crate::service::limits::RECORDED_READS_BYTES_MAX;
+use crate::service::limits::{RECORDED_READ_BYTES_MAX, RECORDED_READS_BYTES_MAX};
 use crate::service::session::SharedState;
 use crate::storage::files::origin::RequestId;
 use std::sync::Arc;
@@ -17,7 +17,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 pub(crate) struct NumberedBatch {
     source: u64,
     last_write: Option<u64>,
-    last_read_before_write: Option<u64>,
     /// The first request whose reply no entry records, and the first that was returned; `u64::MAX` for none.
     first_unrecorded: AtomicU64,
     first_returned: AtomicU64,
@@ -28,33 +27,18 @@ pub(crate) struct NumberedBatch {
 impl NumberedBatch {
     /// `writes` says for each request whether it may have an effect.
     pub(crate) fn new(first: RequestId, writes: impl IntoIterator<Item = bool>) -> Arc<NumberedBatch> {
-        let mut batch = NumberedBatch {
+        let writes = (first.number..).zip(writes).filter(|(_, is_write)| *is_write);
+        Arc::new(NumberedBatch {
             source: first.source,
-            last_write: None,
-            last_read_before_write: None,
+            last_write: writes.last().map(|(number, _)| number),
             first_unrecorded: u64::MAX.into(),
             first_returned: u64::MAX.into(),
             read_bytes: 0.into(),
-        };
-        let mut last_read = None;
-        for (number, is_write) in (first.number..).zip(writes) {
-            if is_write {
-                batch.last_write = Some(number);
-                batch.last_read_before_write = last_read;
-            } else {
-                last_read = Some(number);
-            }
-        }
-        Arc::new(batch)
+        })
     }
 
     pub(crate) fn request(self: &Arc<Self>, number: u64) -> NumberedRequest {
         NumberedRequest { batch: Arc::clone(self), number }
-    }
-
-    /// Whether a read precedes a write among the requests from `number` on.
-    pub(crate) fn has_read_before_write(&self, number: u64) -> bool {
-        self.last_read_before_write >= Some(number)
     }
 
     pub(crate) fn has_returned(&self) -> bool {
@@ -94,7 +78,7 @@ impl NumberedRequest {
 
     /// Decides whether to record the reply of a run without effect, which takes this much memory.
     pub(super) fn reserve_read(&self, bytes: usize) -> bool {
-        if Some(self.number) >= self.batch.last_write || self.follows_unrecorded() {
+        if Some(self.number) >= self.batch.last_write || self.follows_unrecorded() || bytes > RECORDED_READ_BYTES_MAX {
             return false;
         }
         let before = self.batch.read_bytes.fetch_add(bytes, Relaxed);

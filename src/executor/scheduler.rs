@@ -3,8 +3,9 @@
 
 use crate::executor::client_turn::{BatchState, ClientQueue, ClientTurn, Obstacle, TurnContext, TurnEnd};
 use crate::executor::entries::{BatchEntries, Footprint};
-use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
+use crate::executor::job::{Finished, Job, JobOutcome, NamedKeys, Retry, ScheduledJob};
 use crate::executor::loader::LoadBudget;
+use crate::executor::places::{PLACE_KEYS_MAX, Places};
 use crate::executor::ran::{PARTLY, RanCommand, RunResult, origins};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
 use crate::executor::reserved_keys::OtherExecutor;
@@ -102,6 +103,7 @@ pub(crate) struct Scheduler<J: Job> {
     open: BTreeMap<Slot, CommandGroup<J>>,
     /// The keys of the entries in flight, with the clients whose next command waits for them.
     busy: HashMap<Key, Vec<u64>, RandomState>,
+    places: Places,
     pub(crate) reservations: KeyReservations,
     other: OtherExecutor,
     /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
@@ -133,6 +135,7 @@ impl<J: Job> Scheduler<J> {
             starved: None,
             open: BTreeMap::new(),
             busy: HashMap::default(),
+            places: Places::default(),
             reservations: KeyReservations::default(),
             other,
             abandoned: 0,
@@ -245,7 +248,7 @@ impl<J: Job> Scheduler<J> {
         let is_loading = queue.waiting.front().is_some_and(ScheduledJob::is_loading);
         let is_reserved = queue.awaited_key().is_some_and(|key| self.other.has_reserved(key, self.now));
         if must_read_replies || lacks_memory || is_loading || is_reserved {
-            self.parked.push(client);
+            self.park(client);
             // No write must wait for a client that does not read, and the executors must not wait for each other.
             self.reservations.release(client);
             return;
@@ -255,12 +258,19 @@ impl<J: Job> Scheduler<J> {
             shared,
             now: self.now,
             busy: &self.busy,
+            places: &self.places,
             other: &self.other,
             reservations: &self.reservations,
             load_budget: &self.load_budget,
         };
         let finished_before = finished.len();
         let end = ClientTurn::new(client, queue, batch, node, context).run(finished);
+        let has_answered = finished.len() > finished_before;
+        if queue.in_flight || has_answered || !matches!(end, TurnEnd::Blocked(_)) {
+            for follower in self.places.leave(client).into_iter().rev() {
+                self.turns.push_front(follower);
+            }
+        }
         // A client with commands in a group continues when that group is answered.
         if queue.in_flight {
             return;
@@ -276,16 +286,26 @@ impl<J: Job> Scheduler<J> {
                 if has_waited_too_often || (wait.has_run && node.is_late() && !is_pop) {
                     self.starved.get_or_insert(client);
                 }
+                if let Obstacle::Key(key) = &wait.obstacle
+                    && queue.wait_count() > 1
+                {
+                    self.places.keep(client, wanted_keys(&queue.waiting[0].job, key));
+                }
                 batch.blocked.push((wait.obstacle, client));
             }
         }
-        let has_answered = finished.len() > finished_before;
         if has_answered {
             if queue.waiting.is_empty() {
                 self.queues.remove(&client);
             }
             self.reservations.release(client);
         }
+    }
+
+    /// No command waits behind a parked client.
+    fn park(&mut self, client: u64) {
+        self.parked.push(client);
+        self.turns.extend(self.places.leave(client));
     }
 
     /// Turns each group into an entry or a ReadIndex confirmation.
@@ -410,8 +430,13 @@ impl<J: Job> Scheduler<J> {
             };
             match self.busy.get_mut(&key) {
                 Some(waiting) => waiting.push(client),
-                None if self.other.has_reserved(&key, self.now) => self.parked.push(client),
-                None => self.turns.push_back(client),
+                None if self.other.has_reserved(&key, self.now) => self.park(client),
+                None => {
+                    let follows_place = self.places.follow(&key, client);
+                    if !follows_place {
+                        self.turns.push_back(client);
+                    }
+                }
             }
         }
         for (slot, outcome) in failed {
@@ -468,6 +493,8 @@ impl<J: Job> Scheduler<J> {
         }
         if cfg!(any(test, debug_build)) {
             self.reservations.assert_current(term, |client| self.queues.contains_key(&client));
+            let is_waiting = |client| self.queues.get(&client).is_some_and(|queue| !queue.in_flight);
+            assert!(self.places.clients().all(is_waiting), "a place outlives the wait of its command");
         }
         if ended == term || ended == 0 {
             return;
@@ -609,6 +636,7 @@ impl<J: Job> Scheduler<J> {
             }
             let (late, waiting): (VecDeque<_>, _) = queue.waiting.drain(..).partition(is_late);
             queue.waiting = waiting;
+            self.turns.extend(self.places.leave(*client));
             for task in late {
                 let outcome = if task.has_begun { Outcome::Unknown(PARTLY) } else { Outcome::Busy(TIMEOUT.into()) };
                 finished.push((task.job, JobOutcome::Failed(outcome)));
@@ -640,6 +668,13 @@ impl<J: Job> Scheduler<J> {
             finished.push((task.job, JobOutcome::Failed(outcome)));
         }
     }
+}
+
+/// Returns the key that a job has just `met`, and the first keys that it names.
+fn wanted_keys(job: &impl Job, met: &Key) -> Vec<Key> {
+    let mut keys = vec![Arc::clone(met)];
+    job.for_each_key(NamedKeys::All, &mut |key| keys.extend((keys.len() < PLACE_KEYS_MAX).then(|| key.into())));
+    keys
 }
 
 /// Checks that a group's read set belongs to one state. If so, returns an index up to which no entry has changed the

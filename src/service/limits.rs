@@ -70,8 +70,10 @@ pub(crate) const READ_STEP_BYTES: usize = 5 << 20;
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 /// The same in an entry for which full disks would otherwise lack the room.
 pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;
-/// Bytes of replies without effect that the entries of one forwarded batch record. More cost another round trip.
-pub(crate) const RECORDED_READS_BYTES_MAX: usize = 64 << 10;
+/// Bytes of a reply without effect that an entry records, and of all such replies of one numbered batch. More cost
+/// another round trip.
+pub(crate) const RECORDED_READ_BYTES_MAX: usize = 64 << 10;
+pub(crate) const RECORDED_READS_BYTES_MAX: usize = 1 << 20;
 /// Timeout of commands that need many entries, like FLUSHDB.
 pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 

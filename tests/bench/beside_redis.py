@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures three nodes beside one Redis, and beside a Redis with the same durability: `make bench-beside-redis`.
+"""Measures three nodes, with and without the proxy, beside one Redis and a Redis with the same durability: `make bench-beside-redis`.
 
 That Redis has two replicas, and each pipeline of writes ends with WAITAOF for the primary and one replica.
 """
@@ -9,22 +9,30 @@ import json
 import socket
 import statistics
 import threading
-from collections.abc import Iterator, Mapping
+import time
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from paired import duration_text, new_parser, parse, run_load
-from processes import Failure, output, require_programs, run_main, scratch_in
+from processes import HOST, TIMEOUT_SECONDS, Failure, output, require_programs, run_main, scratch_in
+from resp import Client, Request, call
 from rounds import Sample, folder, interleave, select, table
-from stores import ApexKV, Redis, Store, slow_syncs, version
+from stores import ApexKV, Redis, Route, Store, slow_syncs, version
 
 OURS = "ApexKV"
+PROXIED = "ApexKV through the proxy"
 ALONE = "Redis alone"
 DURABLE = "Redis with WAITAOF"
 OLD = "other build"
 # 8x64 means 8 connections with pipelines of 64.
 ROWS = ["GET 1x1", "GET 64x1", "GET 8x64", "SET 1x1", "SET 64x1", "SET 8x64"]
 ROWS += [f"{command} 64x1" for command in ("INCR", "LPUSH", "RPOP", "HSET", "ZADD", "EVALSHA")]
+MIXED = "mixed 1x32"
+PUSH = "push to a worker"
+# A library that shares a connection sends the commands of its threads together.
+SHARING_THREADS = 8
+VALUE = "v" * 256
 BULLMQ = "BullMQ"
 BULLMQ_PROGRAM = Path(__file__).parents[1] / "external/queues/bullmq_app.js"
 BULLMQ_JOBS = 3_000
@@ -76,6 +84,60 @@ def measure_bullmq(options: argparse.Namespace, stores: Mapping[str, Store]) -> 
     return [[f"{BULLMQ} jobs {figure}", *cells(figure)] for figure in figures]
 
 
+def mixed_pipelines(port: int, seconds: float) -> Iterator[float]:
+    """Each thread reads a page, stores a session with its TTL, and queues a job. Yields the time of each pipeline."""
+    requests: list[Request] = []
+    for thread in range(SHARING_THREADS):
+        requests += [["GET", f"page:{thread}"], ["SET", f"session:{thread}", VALUE], ["EXPIRE", f"session:{thread}", 600]]
+        requests.append(["LPUSH", "mixed:jobs", VALUE])
+    end = time.monotonic() + seconds
+    with Client(port) as client:
+        while (began := time.monotonic()) < end:
+            client.send(*requests)
+            for request in requests:
+                client.require(request[0])
+            yield time.monotonic() - began
+    call(port, [["DEL", "mixed:jobs"]])
+
+
+def pushes_to_worker(port: int, seconds: float) -> Iterator[float]:
+    """Yields the time from each push until the blocked worker has its job."""
+    end = time.monotonic() + seconds
+    with Client(port) as producer, Client(port) as worker:
+        while time.monotonic() < end:
+            worker.send(["BRPOP", "pushed:jobs", 0])
+            while "blocked_clients:1" not in str(producer.pipeline([["INFO", "clients"]])[0]):
+                if time.monotonic() > end + TIMEOUT_SECONDS:
+                    raise Failure("the worker does not block")
+            began = time.monotonic()
+            producer.send(["LPUSH", "pushed:jobs", VALUE])
+            worker.require("BRPOP")
+            yield time.monotonic() - began
+            producer.require("LPUSH")
+
+
+TIMED_ROWS: dict[str, Callable[[int, float], Iterator[float]]] = {MIXED: mixed_pipelines, PUSH: pushes_to_worker}
+
+
+def measure_times(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) -> list[str]:
+    """With one connection, WAITAOF would only show how often the replicas are prompted, so that column stays empty."""
+
+    def run(store: Store) -> Sample:
+        return {"p50": 1e3 * statistics.median(TIMED_ROWS[row](store.ports[store.leader()], options.seconds))}
+
+    samples = interleave(row, {name: store for name, store in stores.items() if name != DURABLE}, options.rounds, run)
+    medians = {name: f"{statistics.median(run['p50'] for run in runs):.2f} ms" for name, runs in samples.items()}
+    return [row, *(medians.get(name, "") for name in stores)]
+
+
+def start_proxy(cluster: ApexKV, programs: Path) -> Route:
+    port = cluster.scratch.port()
+    endpoints = ",".join(map(cluster.address, range(len(cluster.nodes))))
+    proxy = cluster.scratch.start([programs / "apexkv", "proxy", "--endpoints", endpoints, "--listen", f"{HOST}:{port}"])
+    cluster.scratch.wait_for("the proxy", lambda: call(port, [["PING"]]))
+    return Route(cluster, proxy, port)
+
+
 def measure(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) -> list[str]:
     command, shape = row.split()
     connections, depth = shape.split("x")
@@ -108,14 +170,15 @@ def main() -> None:
     parser.add_argument("--old", type=folder, metavar="DIR", help="another build of ApexKV, for a further column")
     options = parse(parser)
     require_programs({"redis-server": "make bench-beside-redis installs it"})
-    rows = select([*ROWS, BULLMQ], options.only)
+    rows = select([*ROWS, *TIMED_ROWS, BULLMQ], options.only)
     print(f"Redis {version('redis-server')}. Medians of {options.rounds} rounds of {duration_text(options.seconds)}.")
     print("In parentheses: the p99 of a pipeline, in milliseconds.")
     for sync_ms in (0, 2):
         with scratch_in(options.scratch_in) as scratch:
             environment = slow_syncs(scratch, 1000 * sync_ms) if sync_ms else {}
-            stores = {
-                OURS: ApexKV(scratch, options.new, environment=environment),
+            cluster = ApexKV(scratch, options.new, environment=environment)
+            stores: dict[str, Store] = {
+                OURS: cluster,
                 DURABLE: Redis(scratch, 2, environment),
                 ALONE: Redis(scratch, 0, environment),
             }
@@ -124,8 +187,10 @@ def main() -> None:
             for store in stores.values():
                 store.wait_ready()
                 store.settle()
+            stores = {PROXIED: start_proxy(cluster, options.new), **stores}
             # Reads sync nothing.
             cells = [measure(options, row, stores) for row in ROWS if row in rows and not (sync_ms and row.startswith("GET"))]
+            cells += [measure_times(options, row, stores) for row in TIMED_ROWS if row in rows]
             if BULLMQ in rows:
                 cells += measure_bullmq(options, stores)
             file_system = output(["findmnt", "--noheadings", "--output", "FSTYPE", "--target", scratch.folder]).strip()

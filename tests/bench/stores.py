@@ -81,6 +81,18 @@ class Store:
                 return
 
 
+class Route(Store):
+    """A cluster as its clients see it through a relay: one port. The relay's CPU time counts too."""
+
+    def __init__(self, cluster: Store, relay: Process, port: int) -> None:
+        super().__init__(cluster.scratch)
+        self.nodes = [relay, *cluster.nodes]
+        self.ports = [port]
+
+    def leader(self) -> int:
+        return 0
+
+
 class ApexKV(Store):
     """`programs` is the folder of the client, and of the server unless `server` names another. `flags` go to each node."""
 

@@ -30,7 +30,7 @@ from paired import Target, add_only, duration, duration_text, in_pairs, print_he
 from processes import Failure, Process, Scratch, output, require_programs, run_main, scratch_in
 from resp import Client, call, command
 from rounds import Sample, count, folder, table
-from stores import Store
+from stores import Route, Store
 
 # Connections, and the depth of their pipelines.
 SHAPES = [(1, 1), (64, 1), (8, 64)]
@@ -41,18 +41,6 @@ SILENCE_SECONDS = 60
 IDLE_SECONDS = 3
 IDLE_TARGET_MIB = 10
 POOL_CONNECTIONS = 100
-
-
-class Route(Store):
-    """A cluster as its clients see it through a relay: one port. The relay's CPU time counts too."""
-
-    def __init__(self, cluster: Deployment, relay: Process, port: int) -> None:
-        super().__init__(cluster.scratch)
-        self.nodes = [relay, *cluster.nodes]
-        self.ports = [port]
-
-    def leader(self) -> int:
-        return 0
 
 
 class Incrementer:

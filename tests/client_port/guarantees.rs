@@ -88,14 +88,14 @@ fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
     other.queue_bytes(&command("INCR n")).flush();
     server.next_batch();
     // INCR waits for its key, and SET is too large to piggyback on it.
-    client.queue_bytes(&["INCR n", &format!("SET n {}", "x".repeat(5_000))].map(command).concat()).flush();
+    client.queue_bytes(&["INCR n", &format!("SET n {}", "x".repeat(600_000))].map(command).concat()).flush();
     wait_until("SET has arrived", || server.metrics.requests_set.get() == 1);
     // Enough time for a SET that does not wait to reach the log.
     let mut bystander = server.connect();
     (0..50).for_each(|_| assert_eq!(bystander.redis("PING"), r"+PONG\r\n"));
     server.mode(RaftMode::Prompt);
     expect(&mut client, ":2\r\n+OK\r\n");
-    assert_eq!(client.redis("STRLEN n"), r":5000\r\n");
+    assert_eq!(client.redis("STRLEN n"), r":600000\r\n");
 }
 
 #[test]

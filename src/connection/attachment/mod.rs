@@ -51,6 +51,9 @@ pub(crate) const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// timeout of 5 s.
 pub(crate) const DEAD_LINK_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A usual checkpoint takes no more.
+const CHECKPOINT_BYTES: usize = 128;
+
 /// Why an attachment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
@@ -175,9 +178,7 @@ impl Attachment {
     /// Numbers requests as the next commands.
     pub(crate) fn number(&self, requests: &[Request<'_>]) -> Arc<NumberedBatch> {
         let first = self.next_id();
-        let through_last_write = requests.iter().rposition(Request::writes).map_or(0, |last| last + 1);
-        let is_no_read = |request: &Request<'_>| request.writes() || request.done().is_some();
-        let batch = NumberedBatch::new(first, requests[..through_last_write].iter().map(is_no_read));
+        let batch = NumberedBatch::new(first, requests.iter().map(Request::writes));
         if !self.may_write {
             batch.request(first.number - 1).note_unrecorded();
         }
@@ -320,23 +321,30 @@ impl Attachment {
 
     /// Sends a checkpoint after all replies so far. No request may be in flight.
     pub(crate) fn send_checkpoint(&mut self, pipeline: &mut Pipeline, demand: Demand) -> Result<(), Closed> {
+        let _step = Step::begin();
+        let frames = self.encode_checkpoint(pipeline, demand)?;
+        self.send_frames(pipeline, |out| out.extend_from_slice(&frames))
+    }
+
+    /// Returns the frames of a checkpoint and of its changes to the preamble. The floor may precede a request in
+    /// flight, which only lengthens a search in the log. The caller has begun a [`Step`].
+    pub(crate) fn encode_checkpoint(&mut self, pipeline: &Pipeline, demand: Demand) -> Result<Vec<u8>, Closed> {
         self.release_pushes(pipeline)?;
         let applied = pipeline.node.attached.get().ok_or(Closed)?.values.store.applied();
         let preamble = std::mem::take(&mut self.preamble);
-        let _step = Step::begin();
         if !preamble.records.is_empty() {
-            cover(&pipeline.node, 2 * preamble.records.len())?;
+            cover(&pipeline.node, 3 * preamble.records.len())?;
         }
         let cursor = self.cursor.encode();
         let checkpoint =
             Checkpoint { replaces_preamble: preamble.replaces_all, ..self.take_checkpoint(applied, demand, &cursor) };
         self.checkpointed_at = Some(Instant::now());
-        self.send_frames(pipeline, |out| {
-            for part in preamble.records.chunks(PAYLOAD_BYTES_MAX) {
-                FrameKind::Preamble.put(part, out);
-            }
-            checkpoint.put(out);
-        })
+        let mut frames = Vec::with_capacity(preamble.records.len() + CHECKPOINT_BYTES);
+        for part in preamble.records.chunks(PAYLOAD_BYTES_MAX) {
+            FrameKind::Preamble.put(part, &mut frames);
+        }
+        checkpoint.put(&mut frames);
+        Ok(frames)
     }
 
     /// Sends frames after all replies so far, and never within a push.

@@ -2,6 +2,7 @@
 
 mod cold_values;
 mod long_runs;
+mod places;
 mod torn_reads;
 
 use crate::executor::fixture::{StillHost, deadline_at, time};

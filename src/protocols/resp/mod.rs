@@ -340,7 +340,7 @@ impl Protocol for Resp {
             }
             Some(command) => {
                 // The command may publish.
-                self.state.receives_at_sync = None;
+                self.state.confirmed_read = None;
                 self.call(command, args, context)
             }
             None => match session::find(&args[0], self.state.sentinel.is_some()) {

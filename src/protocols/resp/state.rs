@@ -101,12 +101,18 @@ pub(super) struct RespState {
     pub(super) remote: Remote,
     pub(super) revocation: RevocationCheck,
     pub(super) sleeper: Option<Sleeper>,
-    /// [`ReceiveBuffer::receives`](crate::connection::input::ReceiveBuffer::receives) when an UNSUBSCRIBE last asked
-    /// for the leader's index.
-    pub(super) receives_at_sync: Option<u64>,
+    pub(super) confirmed_read: Option<ConfirmedRead>,
     /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is
     /// discarded.
     pub(super) local: Option<LocalCommand>,
+}
+
+/// The leader's answer to a change of subscriptions. It holds for all commands that had arrived before the question.
+#[derive(Clone, Copy)]
+pub(super) struct ConfirmedRead {
+    /// [`ReceiveBuffer::receives`](crate::connection::input::ReceiveBuffer::receives) at the time of the question.
+    pub(super) receives: u64,
+    pub(super) reply: ReplySummary,
 }
 
 /// The state of CLIENT REPLY.
@@ -138,6 +144,11 @@ pub(super) enum LocalCommand {
 }
 
 impl LocalCommand {
+    /// Whether a proxy must have all earlier replies before the command runs.
+    pub(super) fn may_write_or_wait(&self) -> bool {
+        !matches!(self, LocalCommand::Login(_) | LocalCommand::Watch(_) | LocalCommand::Subscribe(_))
+    }
+
     pub(super) fn metric(&self) -> Metric {
         match self {
             LocalCommand::Login(_) => Metric::Auth,
@@ -270,7 +281,7 @@ impl RespState {
             remote: Remote::new(options.persona.is_cluster),
             revocation: RevocationCheck::default(),
             sleeper: None,
-            receives_at_sync: None,
+            confirmed_read: None,
             local: None,
         }
     }

@@ -15,7 +15,7 @@ use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::legacy_relay::ONLY_DATABASE_0;
 use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::sentinel::Sentinel;
-use crate::protocols::resp::state::{LocalCommand, RespState};
+use crate::protocols::resp::state::{ConfirmedRead, LocalCommand, RespState};
 use crate::replica::event::Slot as SlotId;
 use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
@@ -132,7 +132,7 @@ pub(super) fn run(
             }
             _ => return Ok(close_without_leader(state, client, format)),
         }
-        match find_start(state, client)? {
+        match find_start(state, client, input)? {
             Some(found) => start = found,
             None => return Ok(close_without_leader(state, client, format)),
         }
@@ -178,12 +178,12 @@ pub(super) fn await_published(
     let deadline = Instant::now() + DELIVERY_TIMEOUT;
     let mut index = attached.values.store.applied();
     let mut events_term = None;
+    // A silent leader costs a pipeline one timeout.
+    let has_failed_to_ask = last_answer(state, input).is_some_and(|reply| reply.status != Status::Ok);
     match client.host.route() {
         Route::Local(term) => events_term = state.subscriptions.as_ref().filter(|all| all.uses_feed()).map(|_| term),
-        // One answer of the leader is recent enough for all commands that have arrived before the question.
-        Route::Link(..) if state.receives_at_sync != Some(input.receives()) => {
-            state.receives_at_sync = Some(input.receives());
-            let reply = ask_for_index(state, client, timeout_ms(DELIVERY_TIMEOUT))?;
+        Route::Link(..) if !has_failed_to_ask => {
+            let reply = ask_for_index(state, client, input, timeout_ms(DELIVERY_TIMEOUT))?;
             index = if reply.status == Status::Ok { reply.index } else { index };
         }
         _ => {}
@@ -195,13 +195,28 @@ pub(super) fn await_published(
     Ok(())
 }
 
-/// Asks the leader for its applied index, in a linearizable read.
-fn ask_for_index(state: &mut RespState, client: &mut ConnectedClient, timeout_ms: u32) -> Result<ReplySummary, Closed> {
+/// Returns the leader's last answer, unless commands may have arrived since the question.
+fn last_answer(state: &RespState, input: &ReceiveBuffer) -> Option<ReplySummary> {
+    state.confirmed_read.filter(|read| read.receives == input.receives()).map(|read| read.reply)
+}
+
+/// Asks the leader for its applied index, in a linearizable read that the commands of a pipeline share.
+fn ask_for_index(
+    state: &mut RespState,
+    client: &mut ConnectedClient,
+    input: &ReceiveBuffer,
+    timeout_ms: u32,
+) -> Result<ReplySummary, Closed> {
+    if let Some(reply) = last_answer(state, input).filter(|reply| reply.status == Status::Ok) {
+        return Ok(reply);
+    }
     let principal = client.session.caller.principal();
     let call = Call { command: &SUBSCRIPTION_START, args: request_of([SUBSCRIPTION_START.name.as_bytes()]) };
     let request = Request { action: Action::Call(call), format: encode::format(state.version | hide::ALL), timeout_ms };
     client.pipeline.begin(Some(Instant::now()));
-    client.call(&mut state.remote, request, &principal)
+    let reply = client.call(&mut state.remote, request, &principal)?;
+    state.confirmed_read = Some(ConfirmedRead { receives: input.receives(), reply });
+    Ok(reply)
 }
 
 /// Sends the reply to a change of subscriptions. It counts as a message, because a client like Celery subscribes to
@@ -220,7 +235,11 @@ fn confirm(state: &RespState, client: &mut ConnectedClient, slot: SlotId, reply:
 
 /// Returns where a new subscription begins, or `None` on timeout. It takes a linearizable read: this node may lag, and
 /// would then deliver old messages, or expect them on the wrong path.
-fn find_start(state: &mut RespState, client: &mut ConnectedClient) -> Result<Option<StreamPosition>, Closed> {
+fn find_start(
+    state: &mut RespState,
+    client: &mut ConnectedClient,
+    input: &ReceiveBuffer,
+) -> Result<Option<StreamPosition>, Closed> {
     let node = Arc::clone(&client.host.node);
     let Some(attached) = node.attached.get().filter(|attached| !attached.is_embedded) else {
         return Ok(Some(StreamPosition::default()));
@@ -228,7 +247,7 @@ fn find_start(state: &mut RespState, client: &mut ConnectedClient) -> Result<Opt
     let timeout_ms = state.timeout_ms(&node.shared);
     let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
     let index = loop {
-        let reply = ask_for_index(state, client, timeout_ms)?;
+        let reply = ask_for_index(state, client, input, timeout_ms)?;
         match reply.status {
             Status::Ok => break reply.index,
             // The feature level is too low, the leader is too old for the question, or the client is to be refused.

@@ -89,6 +89,12 @@ pub(crate) trait ReplySink: Send + Sync {
     /// Called after a message or an invalidation was queued.
     fn note_push(&self) {}
 
+    /// Adds the frames of [`ReplyQueue::checkpoint_ahead`], now that it has all replies of `slots`. Returns false if
+    /// those replies must not reach the client.
+    fn add_checkpoint(&self, _frames: &[u8], _slots: &ReplySlots) -> bool {
+        unreachable!("only a proxy's attachment has checkpoints")
+    }
+
     /// Closes the sink. Nothing is offered afterwards.
     fn close(&self);
 
@@ -148,6 +154,8 @@ struct QueueState {
     /// Its part of the message share, if the client has ever subscribed.
     message_memory: Option<Reservation>,
     finishing: bool,
+    /// See [`ReplyQueue::checkpoint_ahead`].
+    checkpoint: Option<Vec<u8>>,
 }
 
 impl QueueState {
@@ -500,6 +508,16 @@ impl ReplyQueue {
         self.with_state(|state| self.send(state));
     }
 
+    /// Has the thread that sends the last reply so far also send the frames of a checkpoint, or close the sink.
+    pub(crate) fn checkpoint_ahead(self: &Arc<Self>, frames: Vec<u8>) {
+        self.with_state(|state| state.checkpoint = Some(frames));
+    }
+
+    /// Returns the frames of [`ReplyQueue::checkpoint_ahead`] if they still wait, and leaves them to the caller.
+    pub(crate) fn take_checkpoint_back(self: &Arc<Self>) -> Option<Vec<u8>> {
+        self.with_state(|state| state.checkpoint.take())
+    }
+
     /// Declares that no more slots will be added. See [`ReplySink::finished`].
     pub(crate) fn finish(self: &Arc<Self>) {
         self.with_state(|state| state.finishing = true);
@@ -647,6 +665,12 @@ impl ReplyQueue {
         }
     }
 
+    fn send_checkpoint_if_due(self: &Arc<Self>, state: &mut QueueState) {
+        let is_due = self.result_of(Wait::Drained, state) == Some(Ok(()));
+        let Some(frames) = state.checkpoint.take_if(|_| is_due) else { return };
+        if self.sink.add_checkpoint(&frames, &state.slots) { self.send(state) } else { self.close_locked(state) }
+    }
+
     /// Closes a blocked client whose replies pile up while the node's memory runs out. Hundreds of clients can do that
     /// within one round of the flusher.
     #[cold]
@@ -669,6 +693,9 @@ impl ReplyQueue {
         self.settled.store(state.slots.front().min(returned.unwrap_or(SlotId::MAX)), Relaxed);
         if state.blocked.is_none() {
             self.send(state);
+        }
+        if state.checkpoint.is_some() {
+            self.send_checkpoint_if_due(state);
         }
         if state.blocked.is_some() && !state.watched {
             state.watched = true;

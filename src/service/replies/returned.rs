@@ -38,7 +38,7 @@ impl ReturnedRequests {
         }
     }
 
-    pub(super) fn first(&self) -> Option<SlotId> {
+    pub(crate) fn first(&self) -> Option<SlotId> {
         self.slots.first_key_value().map(|(slot, _)| *slot)
     }
 

@@ -1,7 +1,7 @@
 //! The thread of an application's connection: moves bytes between the sockets and the connection's state.
 
-use super::link::{Backoff, Link, poll_entry, receive_into, sleep};
-use super::resumable::{Close, Resumable};
+use super::link::{Backoff, Link, TURN_TIME, poll_entry, receive_into, sleep};
+use super::resumable::{Close, Resumable, Side};
 use super::shared::{Application, Proxy};
 use super::view::{ClusterView, Drain, NodeAddress, Progress, Route, SILENCE_MAX, Target};
 use crate::connection::attachment::frames::{HEADER_BYTES, PAYLOAD_BYTES_MAX, read_frame};
@@ -10,6 +10,7 @@ use crate::net::receive_window::ReceiveWindow;
 use crate::net::send_queue::SendQueue;
 use crate::net::sockets::{NonBlocking, WithDeadline, describe};
 use crate::runtime::bell::BellListener;
+use rustix::net::RecvFlags;
 use std::convert::Infallible;
 use std::io::{self, ErrorKind, Write};
 use std::net::Shutdown;
@@ -51,6 +52,7 @@ pub(super) fn serve(proxy: &Proxy, application: &Application) {
         dialed_at: Instant::now(),
         waiting_since: None,
         was_paused: false,
+        is_quick: [false; 2],
     };
     let Err(close) = connection.run();
     connection.link = None;
@@ -86,10 +88,13 @@ struct ProxiedConnection<'a> {
     /// Since when the connection waits to be attached, or to advance after a pause.
     waiting_since: Option<Instant>,
     was_paused: bool,
+    /// For each [`Side`]: whether its last turn has taken less than half of [`TURN_TIME`].
+    is_quick: [bool; 2],
 }
 
 impl ProxiedConnection<'_> {
     fn run(&mut self) -> Result<Infallible, Close> {
+        self.application.socket.set_read_timeout(Some(TURN_TIME)).map_err(|_| Close::Application)?;
         loop {
             self.follow_route()?;
             match &self.route.target {
@@ -142,7 +147,7 @@ impl ProxiedConnection<'_> {
             if !has_input {
                 break;
             }
-            self.receive_input()?;
+            self.receive_input(RecvFlags::DONTWAIT)?;
             self.charge();
         }
         Ok(())
@@ -150,7 +155,7 @@ impl ProxiedConnection<'_> {
 
     fn drain(&mut self) -> Result<(), Close> {
         if self.state.takes_input() {
-            self.receive_input()?;
+            self.receive_input(RecvFlags::DONTWAIT)?;
         }
         match &mut self.link {
             Some(link) => self.state.drain(self.route.drain, link.unsent.tail()),
@@ -284,7 +289,22 @@ impl ProxiedConnection<'_> {
         self.send_queue.offer(socket, bytes, send).map(|(taken, _)| taken).map_err(|_| Close::Application)
     }
 
+    /// Sleeps until something happens. If it is the turn of a quick side, a plain receive saves the poll.
     fn receive(&mut self, wake_at: Option<Instant>) -> Result<(), Close> {
+        let is_calm = wake_at.is_none() && self.route.drain == Drain::Off;
+        let has_sent_all = self.link.as_ref().is_some_and(|link| !link.has_unsent());
+        let Some(side) = self.state.turn().filter(|_| is_calm && has_sent_all) else { return self.poll(wake_at) };
+        let began = Instant::now();
+        match side {
+            _ if !self.is_quick[side as usize] => self.poll(wake_at)?,
+            Side::Application => self.receive_input(RecvFlags::empty())?,
+            Side::Leader => self.receive_frames(RecvFlags::empty())?,
+        }
+        self.is_quick[side as usize] = began.elapsed() < TURN_TIME / 2;
+        Ok(())
+    }
+
+    fn poll(&mut self, wake_at: Option<Instant>) -> Result<(), Close> {
         let application =
             poll_entry(&self.application.socket, self.state.takes_input(), !self.state.released().is_empty());
         // A closed socket would always be ready.
@@ -293,10 +313,14 @@ impl ProxiedConnection<'_> {
         let limit = wake_at.map(|time| time.saturating_duration_since(Instant::now()));
         let [_, has_input, has_frames] = sleep([self.bell.poll_entry(&application), application, leader], limit);
         if has_input || self.is_gone {
-            self.receive_input()?;
+            self.receive_input(RecvFlags::DONTWAIT)?;
         }
-        let Some(link) = self.link.as_mut().filter(|_| has_frames) else { return Ok(()) };
-        let received = link.receive();
+        if has_frames { self.receive_frames(RecvFlags::DONTWAIT) } else { Ok(()) }
+    }
+
+    fn receive_frames(&mut self, flags: RecvFlags) -> Result<(), Close> {
+        let Some(link) = &mut self.link else { return Ok(()) };
+        let received = link.receive(flags);
         let is_refused = self.state.is_new() && link.received.bytes().starts_with(NO_SLOT);
         if is_refused && self.proxy.look(ClusterView::has_direct_leader) {
             // Ignore errors: the application may have disconnected.
@@ -320,8 +344,10 @@ impl ProxiedConnection<'_> {
         }
     }
 
-    fn receive_input(&mut self) -> Result<(), Close> {
-        match receive_into(&self.application.socket, &mut self.window, self.state.input.tail()) {
+    /// Takes up to a batch, so that the commands of a pipeline share a commit.
+    fn receive_input(&mut self, flags: RecvFlags) -> Result<(), Close> {
+        let input = self.state.input.tail();
+        match receive_into(&self.application.socket, &mut self.window, input, flags, PAYLOAD_BYTES_MAX) {
             _ if self.application.is_evicted.load(SeqCst) => return Err(Close::Memory),
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::UnexpectedEof && !self.state.has_hung_up => {
@@ -361,10 +387,10 @@ impl ProxiedConnection<'_> {
             );
             let [has_input, has_replies] = sleep([application, node], None);
             if has_input {
-                self.receive_input()?;
+                self.receive_input(RecvFlags::DONTWAIT)?;
             }
             if has_replies {
-                is_open = link.receive().is_ok();
+                is_open = link.receive(RecvFlags::DONTWAIT).is_ok();
             }
         }
         let is_delivered = self.deliver_last(link.received.bytes()).is_ok();

@@ -1,4 +1,4 @@
-//! A connection to a node's client port, with or without TLS. It never blocks, and even a dial can be cancelled.
+//! A connection to a node's client port, with or without TLS. It blocks only briefly, and even a dial can be cancelled.
 
 use super::byte_queue::ByteQueue;
 use super::view::NodeAddress;
@@ -11,7 +11,7 @@ use crate::service::replies::flusher::timespec;
 use apexkv_client::tls::session::{RECORD_BYTES, TlsSession, invalid};
 use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::io::Errno;
+use rustix::io::{Errno, ioctl_fionread};
 use rustix::net::{RecvFlags, recv};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, Connection};
@@ -25,6 +25,8 @@ use std::time::{Duration, Instant};
 const CANCEL_POLL: Duration = Duration::from_millis(10);
 /// The proxy leaves a socket unread only after it has buffered more than this, so `--memory` bounds the full sockets.
 const WINDOW_ALLOWANCE_MIN: usize = 256 << 10;
+/// How long a thread sleeps in a plain receive, where no other event reaches it.
+pub(super) const TURN_TIME: Duration = Duration::from_millis(20);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Link {
@@ -36,18 +38,33 @@ pub(super) struct Link {
     send_queue: SendQueue,
 }
 
-/// Appends what has arrived on a socket. Fails with `UnexpectedEof` at the end of the stream.
-pub(super) fn receive_into(socket: &TcpStream, window: &mut ReceiveWindow, buffer: &mut Vec<u8>) -> io::Result<()> {
+/// Appends what has arrived on a socket, up to about `bytes_max`. Without the flag `DONTWAIT`, it waits for
+/// [`TURN_TIME`]. Fails with `UnexpectedEof` at the end of the stream.
+pub(super) fn receive_into(
+    socket: &TcpStream,
+    window: &mut ReceiveWindow,
+    buffer: &mut Vec<u8>,
+    flags: RecvFlags,
+    bytes_max: usize,
+) -> io::Result<()> {
     buffer.reserve(allowance::buffer(RECORD_BYTES) / 2);
-    match recv(socket, spare_capacity(buffer), RecvFlags::DONTWAIT) {
-        Ok((0, _)) => Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side has closed the connection")),
-        Ok((BULK_BYTES.., _)) => {
-            window.fit(socket, allowance::get().map(|allowance| allowance.max(WINDOW_ALLOWANCE_MIN)));
-            Ok(())
+    let mut received = match recv(socket, spare_capacity(buffer), flags) {
+        Ok((0, _)) => return Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side has closed the connection")),
+        Ok((received, _)) => received,
+        Err(Errno::AGAIN | Errno::INTR) => return Ok(()),
+        Err(error) => return Err(error.into()),
+    };
+    if buffer.len() == buffer.capacity() && received < bytes_max {
+        let waiting = (ioctl_fionread(socket)? as usize).min(bytes_max - received);
+        if waiting > 0 {
+            buffer.reserve(waiting);
+            received += recv(socket, spare_capacity(buffer), RecvFlags::DONTWAIT)?.0;
         }
-        Ok(_) | Err(Errno::AGAIN | Errno::INTR) => Ok(()),
-        Err(error) => Err(error.into()),
     }
+    if received >= BULK_BYTES {
+        window.fit(socket, allowance::get().map(|allowance| allowance.max(WINDOW_ALLOWANCE_MIN)));
+    }
+    Ok(())
 }
 
 /// Returns the entry for poll(2) of a socket that is read or written.
@@ -90,6 +107,8 @@ impl Link {
         }
         socket.set_nodelay(true)?;
         let tls = tls.map(|config| dialing.shake_hands(config, &address.name)).transpose()?;
+        socket.set_nonblocking(false)?;
+        socket.set_read_timeout(Some(TURN_TIME))?;
         Ok(Link {
             socket,
             tls,
@@ -132,12 +151,12 @@ impl Link {
     }
 
     /// Receives once. The last bytes may arrive together with the error that ends the link.
-    pub(super) fn receive(&mut self) -> io::Result<()> {
+    pub(super) fn receive(&mut self, flags: RecvFlags) -> io::Result<()> {
         let Some(tls) = &mut self.tls else {
-            return receive_into(&self.socket, &mut self.window, self.received.tail());
+            return receive_into(&self.socket, &mut self.window, self.received.tail(), flags, 0);
         };
         let mut encrypted = Vec::with_capacity(2 * RECORD_BYTES);
-        receive_into(&self.socket, &mut self.window, &mut encrypted)?;
+        receive_into(&self.socket, &mut self.window, &mut encrypted, flags, 0)?;
         let is_open = tls.open(&encrypted, |bytes| self.received.tail().extend_from_slice(bytes))?;
         if is_open { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) }
     }

@@ -96,6 +96,12 @@ impl From<Malformed> for Close {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Application,
+    Leader,
+}
+
 /// What ends with an attachment.
 #[derive(Default)]
 struct AttachmentState {
@@ -186,6 +192,15 @@ impl Resumable {
     /// An application that does not read may still be writing its pipeline, and both sides would hang.
     pub(crate) fn takes_input(&self) -> bool {
         !self.has_hung_up && (self.released > 0 || self.input.len() - self.attachment.sent < READ_AHEAD_BYTES)
+    }
+
+    /// Returns the side that must send before anything else can happen, if there is only one.
+    pub(crate) fn turn(&self) -> Option<Side> {
+        let expects_more = self.awaits_pushes || self.is_blocked || self.has_hung_up || self.released > 0;
+        if expects_more || !self.is_attached() {
+            return None;
+        }
+        Some(if self.attachment.batch_bytes > 0 { Side::Application } else { Side::Leader })
     }
 
     /// Whether input is about to run late, while a hang-up may wait behind unread input.

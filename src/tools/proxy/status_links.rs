@@ -11,6 +11,7 @@ use crate::runtime::notices::Notices;
 use crate::storage::files::fields::Malformed;
 use apexkv_client::tls::session::invalid;
 use rand::seq::SliceRandom;
+use rustix::net::RecvFlags;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::{Duration, Instant};
@@ -159,6 +160,6 @@ fn next_report(link: &mut Link) -> io::Result<Option<Report>> {
         link.send()?;
         let left = deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
         sleep([link.poll_entry(true)], Some(left));
-        received = link.receive();
+        received = link.receive(RecvFlags::DONTWAIT);
     }
 }

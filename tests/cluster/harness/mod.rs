@@ -19,6 +19,7 @@ pub(crate) mod ledger;
 pub(crate) mod node;
 pub(crate) mod other_user;
 mod permit;
+pub(crate) mod programs;
 pub(crate) mod proxy;
 pub(crate) mod proxy_process;
 pub(crate) mod raw;

@@ -8,6 +8,7 @@
 //! | `ailments` | leaders that crash on a request, refuse writes, drain, or are too old; a new CA |
 //! | `hang_ups` | abandoned commands do not run late |
 //! | `limits` | when a connection is closed; logins and rights |
+//! | `pipelines` | the commands of a pipeline share one commit |
 //! | `pushes` | caches, messages and keyspace events |
 //! | `replies` | lost replies of any size |
 //! | `stops` | a proxy that stops, or loses its cluster |
@@ -18,6 +19,7 @@ mod breaks;
 mod failovers;
 mod hang_ups;
 mod limits;
+mod pipelines;
 mod pushes;
 mod replies;
 mod stops;

@@ -2,7 +2,6 @@
 //!
 //! | file | covers |
 //! |---|---|
-//! | `programs` | generates a call of every Redis command |
 //! | `neighbours` | the property: a neighbour changes nothing |
 //! | `confinement` | the commands for users; the other protocols of a confined user |
 //! | `stopping` | taking rights away from a user that does harm |
@@ -10,7 +9,6 @@
 
 mod confinement;
 mod neighbours;
-mod programs;
 mod stopping;
 mod traces;
 

@@ -3,9 +3,9 @@
 //! 1. A user observes the same beside its neighbour as alone, and neither changes another database.
 //! 2. Within its database, it observes what an unconfined user does. So refusing everything fails.
 
-use super::programs::{FIXTURES, Form, Sender, Step, program};
 use super::{add_user, log_in, start};
 use crate::harness::Cluster;
+use crate::harness::programs::{FIXTURES, Form, Sender, Step, program, words};
 use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::{Redis, Reply};
 use apexkv_kit::resp::Value;
@@ -47,10 +47,6 @@ struct Application<'a> {
 
 fn load_fixtures(redis: &mut Redis, owner: &str) {
     redis.pipeline(&FIXTURES.replace("OWNER", owner).split("; ").collect::<Vec<_>>());
-}
-
-fn words(text: &str) -> Vec<Vec<u8>> {
-    text.split(' ').map(Vec::from).collect()
 }
 
 impl<'a> Application<'a> {

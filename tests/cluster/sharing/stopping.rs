@@ -33,7 +33,11 @@ fn a_script_that_holds_others_up_is_named_and_ends_with_any_loss_of_rights() {
             let running = browse(&cluster, "root", secret_of("root"), "/browse/slow");
             running.contains(r#""is_running":true"#).then(|| assert!(running.contains(user), "{running}"))
         });
-        shop.send(&["RPUSH queue job"]).expect("the connection is open");
+        shop.send(&[&format!("SET lock {number}"), "RPUSH queue job"]).expect("the connection is open");
+        let mut reader = log_in(address, "shop", 1);
+        wait_for("a plain write that does not follow the push", TIMEOUT, || {
+            (reader.run("GET lock") == Reply::text(&number.to_string())).then_some(())
+        });
         if number == 0 {
             let text = wait_for("the problem", TIMEOUT, || problem(&cluster, "long_command"));
             assert!(text.starts_with("EVAL of the user reports0 has been holding"), "{text}");
@@ -41,6 +45,7 @@ fn a_script_that_holds_others_up_is_named_and_ends_with_any_loss_of_rights() {
             assert!(clients.contains("cmd=eval user=reports0"), "{clients}");
         }
         as_root(&cluster, &format!("user {}", change.replace("{}", user)));
+        assert_eq!(shop.receive().expect("a reply"), Reply::ok(), "{change}");
         assert_eq!(shop.receive().expect("a reply"), Reply::Number(number as i64 + 1), "{change}");
         // A connection without a login may be closed first.
         assert!(
@@ -92,6 +97,7 @@ fn at_the_limit_of_connections_an_admin_gets_in_through_tls_and_others_are_told_
     assert_eq!(refusal, "ERR max number of clients reached");
     let text = wait_for("the problem", TIMEOUT, || problem(&cluster, "connections"));
     assert!(text.contains(&format!("The user leaky has {}.", leaked.len())), "{text}");
+    let _silent: Vec<_> = (0..20).map(|_| Redis::connect(&cluster.nodes[0].client_address)).collect();
     cluster.client(TIMEOUT).put_user("leaky", version, &User { disabled: true, ..user }).expect("a spare slot is free");
     for redis in leaked {
         assert_closed(redis);

@@ -50,7 +50,7 @@ pub(super) fn serve(
         return Ok(Flow::Continue);
     }
     let mut input = wire.sibling();
-    let mut frames = ProxyInput::new(wire);
+    let mut frames = ProxyInput::new(wire).map_err(|_| Closed)?;
     let Some((greeting, cursor)) = read_greeting(&mut frames, client, &mut input).map_err(|_| Closed)? else {
         protocol.state().registration = None;
         frames.wire.transport().is_status_link.store(true, Relaxed);

@@ -102,6 +102,11 @@ impl Preamble {
         self.must_rewrite |= args.len() == 1 || self.has_doubled();
     }
 
+    /// Whether the next update depends on the outcome of a command about scripts.
+    pub(super) fn awaits_outcome(&self) -> bool {
+        self.new_scripts > 0 || self.must_rewrite
+    }
+
     fn has_doubled(&self) -> bool {
         self.bytes > REWRITE_BYTES_MIN.max(2 * self.bytes_at_rewrite)
     }
@@ -250,7 +255,7 @@ fn settings_of(state: &RespState) -> Vec<u8> {
         remote: _,
         revocation: _,
         sleeper: _,
-        receives_at_sync: _,
+        confirmed_read: _,
     } = state;
     let mut out = Vec::new();
     Record::Labels([name, library_name, library_version].map(String::clone)).put(&mut out);

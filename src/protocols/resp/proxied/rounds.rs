@@ -1,6 +1,10 @@
-//! Decodes and answers the input of a proxied connection, in *rounds*. A round has commands of the leader and
-//! transactions, and ends with the first other command. The proxy keeps a round's input, and the state before it, until
-//! the round is answered and no MULTI is open. The next leader decodes that input again, and so gets the same state.
+//! Decodes and answers the input of a proxied connection, in *rounds*. A round has commands of the leader,
+//! transactions, SELECT and PING, and ends with the first other command. The proxy keeps a round's input, and the state
+//! before it, until the round is answered and no MULTI is open. The next leader decodes that input again, and so gets
+//! the same state.
+//!
+//! A batch of one request is answered *ahead*: its checkpoint is encoded while the request is in flight, and the thread
+//! that has the reply sends both. So the connection's thread wakes only for the next batch.
 
 use crate::connection::attachment::frames::{Demand, FrameKind, PAYLOAD_BYTES_MAX};
 use crate::connection::attachment::resumption::{DISAGREEMENT, reply_from_log};
@@ -8,7 +12,7 @@ use crate::connection::attachment::{Attachment, Exit, cover};
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
-use crate::connection::proxy_input::ProxyInput;
+use crate::connection::proxy_input::{ProxyInput, Sleep};
 use crate::connection::receive::{Pause, make_room_for_request};
 use crate::dispatch::request::{Action, Request};
 use crate::forward::log_search::LoggedFate;
@@ -55,6 +59,8 @@ pub(super) struct ProxiedClient<'a, 'w> {
     /// The decoded input that the proxy must keep, and whether the connection has answered any of it itself.
     kept_bytes: usize,
     has_session_command: bool,
+    /// When the request began that is answered ahead.
+    ahead_since: Option<Instant>,
     listing: ProxyClient,
 }
 
@@ -78,6 +84,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             next,
             kept_bytes: 0,
             has_session_command: false,
+            ahead_since: None,
             listing,
         }
     }
@@ -93,7 +100,8 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             if bytes > 0 {
                 self.frames.note_progress();
             }
-            self.answer(requests, input)?;
+            let is_whole_batch = bytes == input.bytes().len() && matches!(pause, Pause::Incomplete { .. });
+            self.answer(requests, input, is_whole_batch)?;
             drop(step);
             if bytes > 0 {
                 // An incomplete request keeps its place in the queue for memory.
@@ -159,9 +167,8 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
                 self.check_answered()?;
                 break;
             }
-            let is_queueing = self.protocol.state().transaction.queue.is_some();
-            let needs_confirmation =
-                request.done().is_some_and(|reply| !is_queueing || matches!(reply, Reply::Error(_)));
+            let state = self.protocol.state();
+            let needs_confirmation = request.done().is_some_and(|reply| !is_constant(reply, state));
             if needs_confirmation && is_final {
                 return Err(DISAGREEMENT);
             }
@@ -214,7 +221,12 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         Ok(())
     }
 
-    fn answer(&mut self, mut requests: Vec<Request<'_>>, input: &ReceiveBuffer) -> Result<(), Exit> {
+    fn answer(
+        &mut self,
+        mut requests: Vec<Request<'_>>,
+        input: &ReceiveBuffer,
+        is_whole_batch: bool,
+    ) -> Result<(), Exit> {
         self.protocol.before_requests(self.client);
         let mut done = 0;
         while done < requests.len() && self.attachment().answers_from_log() {
@@ -232,12 +244,14 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         }
         let mut window = requests.len();
         let mut was_cut = false;
+        let is_lone = is_whole_batch && matches!(&requests[..], [only] if only.done().is_none());
+        let may_go_ahead = is_lone && !self.attachment().awaits_pushes && !self.preamble.awaits_outcome();
         while done < requests.len() {
             let next = &requests[done..requests.len().min(done + window)];
             if was_cut || next.iter().any(Request::writes) {
                 self.confirm(input)?;
             }
-            let answered = self.run(next)?;
+            let answered = self.run(next, may_go_ahead)?;
             if answered == 0 && was_cut {
                 return Err(Exit::Detach);
             }
@@ -250,23 +264,50 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
     }
 
     /// Runs requests, and counts the answered ones. The others had no effect.
-    fn run(&mut self, requests: &[Request<'_>]) -> Result<usize, Exit> {
+    fn run(&mut self, requests: &[Request<'_>], may_go_ahead: bool) -> Result<usize, Exit> {
         self.frames.take_hang_up(self.client)?;
         let principal = self.client.session.caller.principal();
         let (attachment, pipeline) = self.client.attached();
         let began = Instant::now();
         pipeline.begin(Some(began));
         let submitted = attachment.submit(pipeline, requests, &principal)?;
+        if may_go_ahead && submitted == 1 {
+            attachment.note_answered(1);
+            self.ahead_since = Some(began);
+            return Ok(1);
+        }
         let answered = attachment.wait_for_replies(pipeline, submitted)?;
-        attachment.check_replies(pipeline)?;
         attachment.note_answered(answered);
+        self.check_replies(began)?;
+        Ok(answered)
+    }
+
+    /// Precedes all other work after a request that is answered ahead. Sends the checkpoint, unless it has been sent.
+    fn catch_up(&mut self) -> Result<(), Exit> {
+        let Some(began) = self.ahead_since.take() else { return Ok(()) };
+        let pipeline = &mut self.client.pipeline;
+        let unsent = pipeline.replies.take_checkpoint_back();
+        pipeline.wait_for_replies()?;
+        let Some(frames) = unsent else { return Ok(()) };
+        if pipeline.replies.has_returned() {
+            return Err(Exit::Detach);
+        }
+        self.check_replies(began)?;
+        let (attachment, pipeline) = self.client.attached();
+        Ok(attachment.send_frames(pipeline, |out| out.extend_from_slice(&frames))?)
+    }
+
+    /// Fails if the connection must not go on after the replies to the requests that `began` then.
+    fn check_replies(&mut self, began: Instant) -> Result<(), Exit> {
+        let (attachment, pipeline) = self.client.attached();
+        attachment.check_replies(pipeline)?;
         // On a direct connection, the later commands of an abandoned pipeline would have timed out too.
         let is_late = pipeline.node.shared.hung_up_wait().is_some_and(|wait| began.elapsed() >= wait);
         let is_refused = || pipeline.replies.with(|slots| slots.statuses()).contains(Status::Busy);
         if is_late && is_refused() && pipeline.replies.has_hung_up() {
             return Err(Exit::Quit);
         }
-        Ok(answered)
+        Ok(())
     }
 
     fn answer_from_log(&mut self, request: &Request<'_>, fate: Option<LoggedFate>) -> Result<(), Exit> {
@@ -312,7 +353,9 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         match fate.filter(|fate| !is_interim(fate)) {
             Some(fate) => self.finish_local_from_log(fate)?,
             None => {
-                self.confirm(input)?;
+                if self.protocol.state().local.as_ref().is_some_and(LocalCommand::may_write_or_wait) {
+                    self.confirm(input)?;
+                }
                 self.run_local_here()?;
             }
         }
@@ -326,7 +369,7 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             Some(LocalCommand::Block(blocking)) => Action::Call(blocking.call),
             Some(LocalCommand::ConfigSet(call)) => Action::Call(call),
             Some(LocalCommand::FlushScripts(call)) => {
-                if has_succeeded {
+                if has_succeeded && self.client.session.caller.access().confinement().is_none() {
                     self.client.node().shared.scripts.clear();
                 }
                 Action::Call(call)
@@ -390,7 +433,13 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         if is_user {
             self.listing.count();
         }
-        Ok(attachment.send_checkpoint(pipeline, demand)?)
+        if self.ahead_since.is_none() {
+            return Ok(attachment.send_checkpoint(pipeline, demand)?);
+        }
+        let _step = Step::begin();
+        let frames = attachment.encode_checkpoint(pipeline, demand)?;
+        pipeline.replies.checkpoint_ahead(frames);
+        Ok(())
     }
 
     /// Waits until the proxy has all replies so far.
@@ -417,8 +466,12 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         let is_small = self.client.session.caller.is_unauthenticated() || !fits_batch;
         self.demand(if is_small { Demand::SmallBatch } else { Demand::Batch })?;
         let mut is_idle = false;
+        let mut sleep = if self.attachment().awaits_pushes { Sleep::Idle } else { Sleep::Brief };
         let length = loop {
-            let header = self.frames.poll_header(self.client, true)?;
+            let header = self.frames.poll_header(self.client, sleep);
+            sleep = Sleep::Idle;
+            self.catch_up()?;
+            let header = header?;
             self.client.listen_to_bell();
             if !self.attachment().framing.is_current() {
                 return Err(Exit::Detach);
@@ -466,6 +519,17 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
         if !attachment.awaits_pushes && self.kept_bytes == 0 {
             *input.transport().idle_since.lock() = Some(since);
         }
+    }
+}
+
+/// Whether every leader would give this reply to the command that was decoded last.
+fn is_constant(reply: &Reply<'_>, state: &RespState) -> bool {
+    match reply {
+        Reply::Error(_) => false,
+        _ if state.transaction.queue.is_some() => true,
+        // The echo of a PING would stay in memory without a grant.
+        Reply::Simple(_) => matches!(state.last_command, "ping" | "select"),
+        _ => false,
     }
 }
 

@@ -48,12 +48,8 @@ impl SentBatch {
         Some(self.run.as_ref()?.numbered.as_ref()?.request(self.id(at)?.number))
     }
 
-    /// Returns how many requests from `start` on take the direct path.
-    fn direct_writes(&self, start: usize) -> usize {
-        let numbered = self.run.as_ref().and_then(|run| run.numbered.as_ref());
-        if numbered.zip(self.id(start)).is_some_and(|(batch, id)| batch.has_read_before_write(id.number)) {
-            return 0;
-        }
+    /// Returns how many requests from `start` on may take the direct path.
+    fn blind_writes(&self, start: usize) -> usize {
         self.requests[start..].iter().take_while(|request| request.has(BLIND)).count()
     }
 }
@@ -86,7 +82,9 @@ impl World {
         });
         let left = process.shared.long_work.time_left(run.deadline, now);
         let start = run.dispatched;
-        let direct = sent.direct_writes(start);
+        let blind = sent.blind_writes(start);
+        // Blind writes piggyback on the commands behind them, unless they are too large.
+        let direct = if start + blind < sent.requests.len() && self.random.per_mille(500) { 0 } else { blind };
         let follows_returned = sent.replies.iter().flatten().any(|reply| reply.status == Status::NotLeader);
         let follows_unrecorded = sent.numbered(start).is_some_and(|request| request.follows_unrecorded());
         let is_returned =

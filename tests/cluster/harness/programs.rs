@@ -8,36 +8,36 @@ use std::iter::Peekable;
 const TABLE: &str = include_str!("../../../src/protocols/resp/command_docs/table.txt");
 
 /// Gives every group of commands two keys of its type. `OWNER` stands for the name of the application.
-pub(super) const FIXTURES: &str = "SET string1 7; SET string2 OWNER; SET bitmap1 OWNER; PFADD hyperloglog1 OWNER; \
+pub(crate) const FIXTURES: &str = "SET string1 7; SET string2 OWNER; SET bitmap1 OWNER; PFADD hyperloglog1 OWNER; \
     HSET hash1 1 5 2 OWNER; HSET hash2 1 OWNER; RPUSH list1 1 2 OWNER; RPUSH list2 OWNER; SADD set1 1 2 OWNER; SADD set2 1; \
     ZADD sorted-set1 1 1 2 2 3 OWNER; ZADD sorted-set2 1 OWNER; GEOADD geo1 1 1 1 2 2 OWNER; XADD stream1 1 1 OWNER; \
     XGROUP CREATE stream1 1 0; RPUSH generic1 1 2; SET generic2 OWNER; SET only-OWNER 1";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(crate) enum Form {
     Plain,
     Multi,
     Script,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Step {
+pub(crate) struct Step {
     /// In lower case, with the subcommand.
-    pub(super) name: &'static str,
-    pub(super) group: &'static str,
-    pub(super) args: Vec<Vec<u8>>,
-    pub(super) form: Form,
+    pub(crate) name: &'static str,
+    pub(crate) group: &'static str,
+    pub(crate) args: Vec<Vec<u8>>,
+    pub(crate) form: Form,
     /// The selected database.
-    pub(super) database: u8,
+    pub(crate) database: u8,
 }
 
 /// Who sends a program.
 #[derive(Clone, Copy)]
-pub(super) struct Sender<'a> {
-    pub(super) owner: &'a str,
-    pub(super) home: u8,
-    pub(super) neighbour: &'a str,
-    pub(super) neighbours_home: u8,
+pub(crate) struct Sender<'a> {
+    pub(crate) owner: &'a str,
+    pub(crate) home: u8,
+    pub(crate) neighbour: &'a str,
+    pub(crate) neighbours_home: u8,
 }
 
 struct Expansion<'a> {
@@ -57,6 +57,10 @@ enum Syntax {
         alternatives: Vec<Vec<Syntax>>,
     },
     Repeated(Box<Syntax>),
+}
+
+pub(crate) fn words(text: &str) -> Vec<Vec<u8>> {
+    text.split(' ').map(Vec::from).collect()
 }
 
 fn tokens(mut text: &'static str) -> Vec<&'static str> {
@@ -151,7 +155,7 @@ impl Expansion<'_> {
 }
 
 /// Returns one call of each command, in random order. A quarter of them select the neighbour's database, or any.
-pub(super) fn program(rng: &mut StdRng, sender: Sender<'_>) -> Vec<Step> {
+pub(crate) fn program(rng: &mut StdRng, sender: Sender<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut group = "";
     for line in TABLE.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
