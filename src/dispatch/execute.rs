@@ -47,7 +47,8 @@ fn fit_of(pipeline: &Pipeline, request: &Request<'_>, precedes_write: bool) -> F
     if needs_executor(pipeline, request) {
         return Fit::Belongs;
     }
-    let weight = request.memory() + request.call().map_or(0, |call| call.args.len()) * ARGUMENT_OVERHEAD;
+    let arguments = request.call().map_or(0, |call| call.args.len());
+    let weight = REQUEST_OVERHEAD + request.memory() + arguments * ARGUMENT_OVERHEAD;
     if request.has(DIRECT) || weight > PIGGYBACK_WEIGHT_MAX {
         return Fit::Never;
     }

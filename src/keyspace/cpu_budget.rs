@@ -34,7 +34,7 @@ impl CpuBudget {
 }
 
 /// Returns the CPU time that this thread has used.
-fn thread_cpu_time() -> Duration {
+pub(crate) fn thread_cpu_time() -> Duration {
     time_of(ClockId::ThreadCPUTime)
 }
 

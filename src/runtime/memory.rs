@@ -209,10 +209,10 @@ pub(crate) fn socket_unsent_max() -> Option<u32> {
     (!plan().is_ample()).then(|| scaled(SOCKET_UNSENT_BYTES) as u32)
 }
 
-/// Records how many sockets of clients accept no more bytes.
-pub(crate) fn set_full_sockets(count: usize) {
+/// Records how many sockets of clients accept no more bytes. In a crowd, each has a `buffer_in_crowd`.
+pub(crate) fn set_full_sockets(count: usize, buffer_in_crowd: Option<usize>) {
     let usual_bytes = scaled(SOCKET_UNSENT_BYTES) + SOCKET_SEGMENT_BYTES;
-    let each = allowance::buffer_in_crowd().map_or(usual_bytes, |bytes| usual_bytes.min(2 * bytes as u64));
+    let each = buffer_in_crowd.map_or(usual_bytes, |bytes| usual_bytes.min(2 * bytes as u64));
     SOCKET_BYTES.store(count as u64 * each, Relaxed);
 }
 
@@ -324,12 +324,6 @@ pub(crate) fn reply_buffer(usual_bytes: usize) -> usize {
 #[inline]
 pub(crate) fn exceeds_reply_buffer(bytes: usize, usual_bytes: usize) -> bool {
     bytes > SHORT_REPLY_BUFFER_BYTES && bytes > reply_buffer(usual_bytes)
-}
-
-/// Whether a connection must free so many `bytes` of replies that it has sent. It usually keeps `usual_bytes`.
-#[inline]
-pub(crate) fn must_free_replies(bytes: usize, usual_bytes: usize) -> bool {
-    bytes > allowance::BUFFER_BYTES_MIN && bytes > allowance::buffer(reply_buffer(usual_bytes))
 }
 
 /// Whether work that was admitted before a shortage has taken the process well beyond the claim of clients.

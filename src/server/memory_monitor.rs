@@ -2,6 +2,7 @@
 //! memory to the system. `replica/index_limit.rs` says what the leader does at these bounds.
 
 use crate::error::Result;
+use crate::keyspace::cpu_budget::thread_cpu_time;
 use crate::runtime::allocator::{free_heap_bytes, release_free_memory};
 use crate::runtime::memory::{self, Claim};
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
@@ -17,7 +18,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 const LASTING_SAMPLES: usize = 60;
 /// The heap is trimmed only if this much is in use besides the index and the history.
 const UNTRIMMED_BYTES_MAX: i64 = 16 << 20;
-/// The pause between two trims. A trim holds the allocator's locks, so the pause is also a multiple of its duration.
+/// The pause between two trims. A trim holds the allocator's locks, so the pause is also a multiple of its
+/// processor time. Its duration would let a busy machine postpone the next trim for minutes.
 const TRIM_PAUSE: Duration = Duration::from_secs(5);
 const TRIM_PAUSE_FACTOR: u32 = 200;
 /// While memory is short, the heap is trimmed so many times as often.
@@ -86,12 +88,13 @@ impl Trimmer {
         let pause = if is_short { self.pause / TRIM_HURRY } else { self.pause };
         if self.last.elapsed() >= pause {
             self.last = Instant::now();
+            let time_before = thread_cpu_time();
             release_free_memory();
             if memory::counts_freed_heap() {
                 self.reusable = free_heap_bytes().into();
                 self.index = index;
             }
-            self.pause = TRIM_PAUSE.max(TRIM_PAUSE_FACTOR * self.last.elapsed());
+            self.pause = TRIM_PAUSE.max(TRIM_PAUSE_FACTOR * (thread_cpu_time() - time_before));
         }
     }
 }

@@ -478,7 +478,8 @@ fn replies_after_a_stall(mode: RaftMode) -> (Vec<String>, u64) {
     let server = server();
     server.mode(RaftMode::Hold);
     // Each switch between the two paths starts a new batch, which waits for the previous one.
-    let sent: Vec<u8> = ["SET a 1", "INCR n", "DBSIZE", "SET a 2"].iter().flat_map(|line| command(line)).collect();
+    let sent: Vec<u8> =
+        ["SET a 1", "DBSIZE", "INCR n", "DBSIZE", "SET a 2"].iter().flat_map(|line| command(line)).collect();
     let mut client = server.connect();
     client.queue_bytes(&sent).flush();
     server.next_batch();
@@ -492,13 +493,13 @@ fn replies_after_a_stall(mode: RaftMode) -> (Vec<String>, u64) {
 
 #[test]
 fn the_timeout_of_a_pipelined_command_begins_with_the_success_before_it() {
-    assert_eq!(replies_after_a_stall(RaftMode::Prompt).0, ["+OK", ":1", ":2", "+OK"]);
+    assert_eq!(replies_after_a_stall(RaftMode::Prompt).0, ["+OK", ":1", ":1", ":2", "+OK"]);
 }
 
 #[test]
 fn a_stalled_leader_costs_a_pipeline_one_timeout() {
     let (replies, batches) = replies_after_a_stall(RaftMode::Refuse(Outcome::Unknown("why")));
-    assert!(replies.len() == 4 && replies[0].starts_with("-UNKNOWN "), "{replies:?}");
+    assert!(replies.len() == 5 && replies[0].starts_with("-UNKNOWN "), "{replies:?}");
     assert!(replies[1..].iter().all(|reply| reply.starts_with("-OVERLOAD ")), "{replies:?}");
     assert_eq!(batches, 1);
 }

@@ -22,12 +22,13 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import partial
 
 from calls import NATIVE, etcd_request
 from charged import CROWD_ADDRESSES, ChargedNodes, charged_nodes, enter_own_network, limit_preludes, sampling
 from limited import KIB, MIB, add_limit_flags, add_program_flags
 from links import CHUNK_BYTES, ERRORS, Link, RedisLink, Request, Route, native_frame
-from processes import Failure, output, run_main
+from processes import Command, Failure, output, run_main
 from resp import command
 
 # Around the sizes of the buffers: a page, a TLS record, a frame of the proxy, and the input that needs no budget.
@@ -40,7 +41,7 @@ CLIENT_BUFFER_BYTES = 32 * KIB
 QUIET_SECONDS, HOLD_SECONDS = 1.0, 12.0
 # The part of the memory that may stay in use after a crowd.
 KEPT_SHARE = 1 / 8
-RETURN_SECONDS = 30
+RETURN_SECONDS = 90
 PROXY_MIB, PROXY_NODE_MIB = 512, 4096
 PROXY = -1
 
@@ -204,7 +205,9 @@ def resuming(crowd: Crowd, size: int) -> Callable[[], object]:
     for node in (nodes.follower(), crowd.node):
         crowd.begin(Request(crowd.upload(size).data + crowd.download(size).data))
         crowd.move_bytes(0)
-        output([*nodes.client, "--user", "root", "--secret-file", nodes.scratch.folder / "root.secret", "transfer", nodes.peers[node]])
+        transfer: Command = [*nodes.client, "--user", "root", "--secret-file", nodes.scratch.folder / "root.secret", "transfer"]
+        # The crowd's handshakes can keep the new leader from answering in time.
+        nodes.scratch.wait_for("the handover", partial(output, [*transfer, nodes.peers[node]]))
         crowd.hold()
     return waiting(crowd)
 

@@ -20,7 +20,8 @@ fn secret_only_keeps_the_newest_secret() {
     let node = with_shop(&User { secrets: vec![Hash::of(b"first"), Hash::of(b"second")], ..User::default() }.encode());
     let output = run(&node.endpoint, &["user", "secret", "shop", "--only"]);
     assert_eq!((code(&output), output.stdout.len()), (0, 0), "there is no new secret");
-    let stored = User::decode(&node.frames()[1][22..]).expect("the record follows header, name, kind and version");
+    let put = node.frames().into_iter().find(|frame| frame[9..].starts_with(b"shop")).expect("it stores the user");
+    let stored = User::decode(&put[22..]).expect("the record follows header, name, kind and version");
     assert_eq!(stored.secrets, [Hash::of(b"second")]);
 }
 

@@ -251,7 +251,6 @@ fn every_kind_of_write_gets_its_result_from_the_session() {
     recovered(&[7], &|client| assert_eq!(client.append(b"k", b"v"), Ok(7)));
     recovered(&[], &|client| assert_eq!(client.expire(b"k", None), Ok(true)));
     recovered(&[], &|client| assert_eq!(client.set_for(b"k", b"v", Duration::from_secs(1)), Ok(12)));
-    recovered(&[], &|client| assert_eq!(client.put_user("shop", 0, &User::default()), Ok(12)));
 
     let take = Transaction::new().take(b"k");
     recovered(&[], &|client| {
@@ -290,6 +289,13 @@ fn reads_and_clients_without_exactly_once_open_no_session() {
     );
     assert_eq!(build(patient(&node).exactly_once(false)).set(b"k", b"v"), Ok(5));
     assert_eq!(requests(&node), "plain, plain, plain");
+}
+
+#[test]
+fn a_change_of_a_user_opens_no_session_for_which_a_full_cluster_has_no_room() {
+    let node = scripted(&[Reply::Ok(&[5])]);
+    assert_eq!(build(patient(&node)).put_user("shop", 0, &User::default()), Ok(5));
+    assert_eq!(requests(&node), "plain");
 }
 
 #[test]

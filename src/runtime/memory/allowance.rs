@@ -4,7 +4,7 @@
 //!
 //! Half of an allowance is for the socket's input. A quarter is the size of each buffer, and of the socket's output.
 
-use crate::runtime::memory::plan;
+use crate::runtime::memory::{plan, reply_buffer};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// With such an allowance, the connections are no crowd.
@@ -37,4 +37,10 @@ pub(crate) fn buffer_in_crowd() -> Option<usize> {
 #[inline]
 pub(crate) fn buffer(usual_bytes: usize) -> usize {
     buffer_in_crowd().map_or(usual_bytes, |bytes| bytes.min(usual_bytes))
+}
+
+/// Whether a connection must free so many `bytes` of replies that it has sent. It usually keeps `usual_bytes`.
+#[inline]
+pub(crate) fn must_free_replies(bytes: usize, usual_bytes: usize) -> bool {
+    bytes > BUFFER_BYTES_MIN && bytes > buffer(reply_buffer(usual_bytes))
 }

@@ -3,7 +3,7 @@
 //! blocks on a single client.
 
 use crate::error::Result;
-use crate::runtime::memory;
+use crate::runtime::memory::{self, allowance};
 use crate::runtime::wake::Wake;
 use crossbeam_channel::{Receiver, Sender};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -145,7 +145,7 @@ impl Flusher {
         let mut descriptors = vec![PollFd::new(&bell, PollFlags::IN)];
         let sockets = watched.iter().filter_map(|connection| connection.descriptor());
         descriptors.extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket, PollFlags::OUT)));
-        memory::set_full_sockets(descriptors.len() - 1);
+        memory::set_full_sockets(descriptors.len() - 1, allowance::buffer_in_crowd());
         let limit = (!watched.is_empty()).then(|| timespec(timeout));
         if poll(&mut descriptors, limit.as_ref()).is_err() {
             // Interrupted by a signal, or out of memory. The next round tries all sockets.

@@ -3,7 +3,7 @@
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::{Busy, Outcome};
-use crate::runtime::memory::must_free_replies;
+use crate::runtime::memory::allowance::must_free_replies;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::{self, KeyPrefix, SlowClient, SlowRequestKind};

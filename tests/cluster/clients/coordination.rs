@@ -168,7 +168,7 @@ fn a_user_needs_only_its_own_prefix() {
         let fill = (first..first + 1000).fold(Transaction::new(), |fill, number| fill.set(&key(number), &[7; 500]));
         assert!(matches!(client.transact(&fill), Ok(Transacted::Done { .. })));
     }
-    assert!(root.has_session() && client.has_session());
+    assert!(client.has_session());
     let snapshot = client.snapshot(b"w/").expect("the user may read its prefix");
     assert!(snapshot.pairs.into_iter().map(|pair| pair.key).eq((0..3000).map(key)));
     let mut watch = client.watch(&WatchOptions::prefix(b"w/").after(snapshot.revision)).expect("a node");

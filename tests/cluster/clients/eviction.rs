@@ -80,11 +80,12 @@ fn eviction_is_off_by_default_and_keeps_to_its_prefixes() {
     assert!(is_refused(&mut redis, "cache:"));
     assert_eq!(redis.run("EXISTS cache:0"), Reply::Number(1));
 
+    let cached = count(&mut redis, "cache:*");
     let mut subscriber = subscribed_to_all(cluster.nodes[0].redis());
     run_all(&mut redis, "CONFIG SET notify-keyspace-events Ee; CONFIG SET evict-prefixes 0/cache:");
     assert!(shown(&subscriber.receive().expect("an event")).contains("__keyevent@0__:evicted cache:"));
     drop(subscriber);
-    wait_for("an eviction", TIMEOUT, || (redis.run("EXISTS cache:0") == Reply::Number(0)).then_some(()));
+    wait_for("room in the index", TIMEOUT, || (count(&mut redis, "cache:*") + 500 < cached).then_some(()));
     assert_eq!(fill(&mut redis, "cache:more:", 2 * CAPACITY), None);
     assert_eq!(count(&mut redis, "session:*"), 1_000);
     assert!(shown(&redis.run("INFO memory")).contains("maxmemory_policy:volatile-ttl"));

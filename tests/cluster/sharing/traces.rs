@@ -38,7 +38,7 @@ fn each_act_is_logged_once_with_its_user_if_it_takes_effect() {
     assert!(shop.run("CONFIG SET maxmemory-policy volatile-ttl").is_error("NOPERM"));
     assert_eq!(shop.run("EVAL return(redis.call('FLUSHDB')) 0"), Reply::ok());
     let mut jobs = log_in(&proxy.address, "jobs", 3);
-    let undone = "redis.call('FLUSHALL') redis.call('COPY', 'a', 'b', 'DB', 4)";
+    let undone = "redis.call('FLUSHALL') redis.call('SELECT', 4) redis.call('GET', 'a')";
     assert!(matches!(jobs.call(&["EVAL", undone, "0"]), Ok(Reply::Error(_))));
     let pairs: String = (0..25_000).map(|number| format!(" {number} 1")).collect();
     assert_eq!(jobs.pipeline(&[&format!("MSET{pairs}"), "FLUSHALL"]), [Reply::ok(), Reply::ok()]);

@@ -130,7 +130,7 @@ fn a_finished_move_does_not_run_again() {
     expect_move(&cluster, &again, 1, "is fenced");
     expect_move(&cluster, &format!("unfence --from {url}"), 0, "takes writes again");
     expect_move(&cluster, &format!("check --from {url}"), 0, "the cluster has 1 key where");
-    expect_move(&cluster, &format!("copy --from {url}"), 1, "Add --replace");
+    expect_move(&cluster, &format!("copy --from {url}"), 1, "Otherwise add --replace");
     expect_move(&cluster, &format!("{again} --cut-over-on ."), 1, "exists");
     run_all(&mut redis, "FLUSHALL");
     expect_move(&cluster, &again, 1, "may be the only copy");

@@ -26,7 +26,7 @@ def shut_celery_down(workload: Workload) -> None:
     for app in workload.applications:
         if app.name == "celery":
             variables = [f"{name}={value}" for name, value in app.environment.items()]
-            output(["env", *variables, *PYTHON, "-m", "celery", "--workdir", HERE, "--app", "celery_app", "control", "shutdown"])
+            output(["env", "--chdir", HERE, *variables, *PYTHON, "-c", "from celery_app import app; app.control.shutdown()"])
     workload.wait_for("Celery to shut down", lambda app: app.name != "celery" or app.exits >= len(app.workers))
 
 

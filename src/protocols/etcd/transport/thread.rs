@@ -16,7 +16,7 @@ use crate::protocols::etcd::call::Service;
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::runtime::bell::BellListener;
 use crate::runtime::grants::step::Step;
-use crate::runtime::memory::{self, allowance};
+use crate::runtime::memory::allowance;
 use crate::runtime::wake::Wake;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::replies::flusher::timespec;
@@ -244,7 +244,7 @@ impl Socket<'_> {
         let (taken, has_progressed) = transport.offer(&self.output)?;
         self.output.drain(..taken);
         // A connection with an open stream never becomes idle, so it would keep its buffer in a shortage.
-        if self.output.is_empty() && memory::must_free_replies(self.output.capacity(), usize::MAX) {
+        if self.output.is_empty() && allowance::must_free_replies(self.output.capacity(), usize::MAX) {
             self.output = Vec::new();
         }
         let is_blocked = !self.output.is_empty() || transport.buffered() > 0;
