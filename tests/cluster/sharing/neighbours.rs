@@ -269,7 +269,7 @@ fn check(homes: [u8; 2], has_failover: bool, choose_address: impl FnOnce(&Cluste
     assert_eq!(log_in(address, "root", 0).run("CONFIG SET notify-keyspace-events KEA"), Reply::ok());
     let first_seed = seed();
     for seed in first_seed..first_seed + rounds(1, 30) {
-        println!("seed {seed}");
+        eprintln!("seed {seed}");
         Setting { cluster: &cluster, address, has_failover, first, second }.check(seed);
     }
 }
