@@ -299,10 +299,10 @@ def main() -> None:
     parser.add_argument("--mib", type=int, help=f"the limit on memory (default: 256, or {PROXY_MIB} with --proxy)")
     parser.add_argument("--only", nargs="+", default=[""], metavar="REGEX", help="the kinds to run, such as 'proxied tls .* 60000'")
     parser.add_argument("--proxy", action="store_true", help="limit the proxy instead of the nodes")
-    parser.add_argument("--connections", type=int, help="the limit on connections (default: the node's, or 5,000 with --proxy)")
+    parser.add_argument("--connections", type=int, help="the limit on connections (default: the node's, or 4,000 with --proxy)")
     options = parser.parse_args()
     options.mib = options.mib or (PROXY_MIB if options.proxy else 256)
-    options.connections = options.connections or (5000 if options.proxy else 0)
+    options.connections = options.connections or (4000 if options.proxy else 0)
     enter_own_network()
     kinds = [kind for kind in all_kinds() if any(re.search(pattern, str(kind)) for pattern in options.only)]
     kinds = [kind for kind in kinds if kind.way.path == "proxied" or not options.proxy]

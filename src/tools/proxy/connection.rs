@@ -131,6 +131,7 @@ impl ProxiedConnection<'_> {
             }
             self.charge();
             self.receive(wake_at)?;
+            self.charge();
         }
     }
 
@@ -346,8 +347,9 @@ impl ProxiedConnection<'_> {
 
     /// Takes up to a batch, so that the commands of a pipeline share a commit.
     fn receive_input(&mut self, flags: RecvFlags) -> Result<(), Close> {
+        let bytes_max = if self.proxy.has_memory_to_spare() { PAYLOAD_BYTES_MAX } else { 0 };
         let input = self.state.input.tail();
-        match receive_into(&self.application.socket, &mut self.window, input, flags, PAYLOAD_BYTES_MAX) {
+        match receive_into(&self.application.socket, &mut self.window, input, flags, bytes_max) {
             _ if self.application.is_evicted.load(SeqCst) => return Err(Close::Memory),
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::UnexpectedEof && !self.state.has_hung_up => {

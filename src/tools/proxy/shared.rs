@@ -21,8 +21,8 @@ use std::time::{Duration, Instant};
 /// So many connections dial at a time. Each step of a handshake waits for the processor behind the connections that have
 /// already resumed, so a few at a time would starve the last of thousands.
 const HANDSHAKES_MAX: usize = 64;
-/// An idle connection with TLS, including the kernel's part.
-const CONNECTION_BYTES: usize = 72 << 10;
+/// A connection with TLS that has been used, with the kernel's part and its empty buffers.
+const CONNECTION_BYTES: usize = 96 << 10;
 /// Connections leave a part of the process's memory to the buffers.
 const BUFFERS_PART_MIN: usize = 16;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
@@ -49,6 +49,12 @@ impl Application {
     pub(super) fn new(socket: TcpStream) -> Application {
         Application { socket, memory: 0.into(), is_evicted: false.into(), is_relayed: false.into() }
     }
+
+    fn evict(&self) {
+        self.is_evicted.store(true, SeqCst);
+        // This wakes its thread. Ignore errors: the application may have disconnected.
+        let _ = self.socket.shutdown(Shutdown::Both);
+    }
 }
 
 pub(super) struct Proxy {
@@ -65,6 +71,8 @@ pub(super) struct Proxy {
     pub(super) memory: AtomicUsize,
     /// The limit on `memory`: `--memory`, or what the connections leave of the process's memory.
     buffers_max: AtomicUsize,
+    /// Held by the one thread that chooses connections to close. The lists of all threads would exceed their buffers.
+    evictor: Mutex<()>,
     pub(super) pauses: Histogram,
     /// By reason.
     pub(super) closes: BTreeMap<&'static str, (Counter, Throttle)>,
@@ -75,6 +83,7 @@ impl Proxy {
         Proxy {
             buffers_max: settings.memory_max.into(),
             settings,
+            evictor: Mutex::default(),
             tls: Mutex::default(),
             view: Mutex::new(ClusterView::new(Instant::now())),
             reach: Reach::default(),
@@ -150,14 +159,16 @@ impl Proxy {
     pub(super) fn share_memory(&self) {
         // Each connection has two sockets.
         allowance::set_connections(2 * self.connections.count());
-        self.buffers_max.store(self.settings.memory_max.min(self.memory_for_buffers()), SeqCst);
+        // Buffers that grow and shrink leave gaps in the heap.
+        self.buffers_max.store(self.settings.memory_max.min(self.memory_for_buffers() / 2), SeqCst);
     }
 
     pub(super) fn memory_in_use(&self) -> usize {
         self.memory.load(SeqCst) + self.connections.count() * CONNECTION_BYTES
     }
 
-    /// Sets a connection's memory. Above the limit, it has the largest connection closed.
+    /// Sets a connection's memory. Above the limit, the largest connections are closed. Far above it, so is every
+    /// connection that grows beyond an equal share.
     pub(super) fn charge(&self, application: &Application, bytes: usize) {
         let before = application.memory.swap(bytes, SeqCst);
         if bytes <= before {
@@ -165,18 +176,32 @@ impl Proxy {
             return;
         }
         self.memory.fetch_add(bytes - before, SeqCst);
-        if self.memory.load(SeqCst) <= self.buffers_max.load(SeqCst) {
+        let memory = self.memory.load(SeqCst);
+        let buffers_max = self.buffers_max.load(SeqCst);
+        if memory <= buffers_max {
             return;
         }
+        // Among thousands of busy threads, the evictor gets the processor too rarely to keep up.
+        let is_far_above = memory - buffers_max > buffers_max / 4;
+        if is_far_above && bytes > buffers_max / self.connections.count().max(1) {
+            application.evict();
+        } else if let Some(_evictor) = self.evictor.try_lock() {
+            self.evict_largest();
+        }
+    }
+
+    /// Has the largest connections closed, until the others are within the limit.
+    fn evict_largest(&self) {
         let all = self.connections.all();
-        let staying = all.iter().filter(|other| !other.is_evicted.load(SeqCst));
-        let sizes: Vec<_> = staying.map(|other| (other.memory.load(SeqCst), other)).collect();
-        if sizes.iter().map(|(size, _)| size).sum::<usize>() > self.buffers_max.load(SeqCst)
-            && let Some((_, largest)) = sizes.iter().max_by_key(|(size, _)| size)
+        let staying = all.iter().filter(|application| !application.is_evicted.load(SeqCst));
+        let mut sizes: Vec<_> = staying.map(|application| (application.memory.load(SeqCst), application)).collect();
+        sizes.sort_unstable_by_key(|(size, _)| *size);
+        let mut total: usize = sizes.iter().map(|(size, _)| size).sum();
+        while total > self.buffers_max.load(SeqCst)
+            && let Some((size, largest)) = sizes.pop()
         {
-            largest.is_evicted.store(true, SeqCst);
-            // This wakes its thread. Ignore errors: the application may have disconnected.
-            let _ = largest.socket.shutdown(Shutdown::Both);
+            total -= size;
+            largest.evict();
         }
     }
 
