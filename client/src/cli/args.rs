@@ -5,6 +5,7 @@ use super::bench::options::BenchOptions;
 use super::cluster::ConnectionOptions;
 use super::help;
 use super::output::{Format, warn};
+use super::status::StatusArguments;
 use super::transfer::{ExportArguments, ImportArguments, MoveCommand};
 use super::users::UserArguments;
 use super::values::{Ttl, Wait, duration, lease_id, lease_ttl, ttl, wait};
@@ -524,13 +525,6 @@ pub(crate) struct SetArguments {
     /// Only if the key has this version; otherwise exit with 1
     #[arg(long, value_name = "VERSION")]
     pub(crate) if_version: Option<u64>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct StatusArguments {
-    /// First wait up to this long for a leader that serves reads
-    #[arg(long, env = "APEXKV_WAIT_LEADER", value_name = "DURATION", value_parser = duration)]
-    pub(crate) wait_leader: Option<Duration>,
 }
 
 #[derive(Debug, Args)]

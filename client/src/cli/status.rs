@@ -1,16 +1,24 @@
 //! The `status` and `ping` commands.
 
-use super::args::StatusArguments;
 use super::exit::{CliError, Exit};
 use super::json;
 use super::output::Output;
+use super::values::duration;
 use anstyle::{AnsiColor, Style};
 use apexkv_client::protocol::Status;
 use apexkv_client::text::escape;
 use apexkv_client::{Client, Error, FailedAttempt, Failure};
+use clap::Args;
 use serde_json::{Value, json};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArguments {
+    /// First wait up to this long for a leader that serves reads
+    #[arg(long, env = "APEXKV_WAIT_LEADER", value_name = "DURATION", value_parser = duration)]
+    pub(crate) wait_leader: Option<Duration>,
+}
 
 /// The table's columns: heading, STATUS field, and the order in which columns are dropped on a narrow terminal (1
 /// first, 0 never).

@@ -8,13 +8,11 @@ use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
-use apexkv_client::user::{
-    Account, DATABASE_COUNT, Grant, Hash, ROOT, SECRET_BYTES_MIN, SECRETS_MAX, User, new_secret,
-};
+use apexkv_client::user::{Account, Grant, Hash, ROOT, SECRET_BYTES_MIN, SECRETS_MAX, User, new_secret};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
 use old_secrets::Survey;
-use record::{add_grant, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
+use record::{add_grant, database, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use serde_json::json;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -128,11 +126,6 @@ enum UserCommand {
     },
     /// List the name, state and permissions of each user, and say who still uses the older one of two secrets
     List,
-}
-
-fn database(text: &str) -> Result<u8, String> {
-    let number = text.parse().ok().filter(|number| *number < DATABASE_COUNT);
-    number.ok_or_else(|| format!("a database is a number from 0 to {}", DATABASE_COUNT - 1))
 }
 
 fn permission_text(grant: &Grant) -> String {

@@ -99,8 +99,8 @@ impl<'a> Application<'a> {
         if step.name == "spop" {
             self.shared.pipeline(&[
                 &format!("SELECT {}", self.sender.home),
-                "SADD set1 1",
-                "SADD set2 1",
+                "SADD set1 new",
+                "SADD set2 new",
                 "DEL set1 set2",
             ]);
         }

@@ -78,7 +78,7 @@ fn read_user(folder: &Path) -> Result<Account, String> {
     let mut database = None;
     for (number, line) in (1..).zip(text.lines().flat_map(split_at_cr)) {
         if let Some(text) = line.trim().strip_prefix(DATABASE) {
-            let named = super::database(text).map_err(|reason| invalid(format!("line {number}: {reason}")))?;
+            let named = super::record::database(text).map_err(|reason| invalid(format!("line {number}: {reason}")))?;
             if database.replace(named).is_some_and(|earlier| earlier != named) {
                 return Err(invalid(format!("line {number}: a user has one database; add a user for each")));
             }

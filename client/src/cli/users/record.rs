@@ -2,7 +2,12 @@
 
 use crate::cli::output::{warn, warn_of_star};
 use apexkv_client::input;
-use apexkv_client::user::{Grant, Hash, User};
+use apexkv_client::user::{DATABASE_COUNT, Grant, Hash, User};
+
+pub(super) fn database(text: &str) -> Result<u8, String> {
+    let number = text.parse().ok().filter(|number| *number < DATABASE_COUNT);
+    number.ok_or_else(|| format!("a database is a number from 0 to {}", DATABASE_COUNT - 1))
+}
 
 /// Parses a permission to be granted. Rejects a trailing `*`.
 pub(super) fn grant(text: &str) -> Result<Grant, String> {
