@@ -2,13 +2,14 @@
 
 use crate::net::receive_window::{BULK_BYTES, ReceiveWindow};
 use crate::net::send_queue::SendQueue;
+use crate::net::sockets;
 use crate::runtime::bell::BellListener;
 use crate::runtime::memory::{self, allowance};
 use crate::service::replies::flusher::timespec;
 use crate::service::session::SocketAddresses;
 use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_tcp_cork, socket_incoming_cpu};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
@@ -100,7 +101,7 @@ impl ClientSocket {
 
     /// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.
     pub(crate) fn has_hung_up(&self) -> bool {
-        poll(&mut [PollFd::new(self, PollFlags::RDHUP)], Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
+        sockets::has_hung_up(self)
     }
 
     /// Sleeps until the socket has input or has ended, and returns true. Returns false after `limit`, or when the bell

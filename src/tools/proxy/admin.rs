@@ -34,7 +34,8 @@ fn metrics(proxy: &Proxy) -> String {
     let relayed = proxy.connections.all().iter().filter(|application| application.is_relayed.load(SeqCst)).count();
     text.gauge("proxy_relayed_connections", "Open connections that cannot resume.", relayed as f64);
     text.gauge("proxy_memory_bytes", "Buffered requests, replies and state.", proxy.memory.load(SeqCst) as f64);
-    text.gauge("proxy_memory_limit_bytes", "The value of --memory.", proxy.settings.memory_max as f64);
+    let buffers_max = proxy.buffers_max.load(SeqCst);
+    text.gauge("proxy_memory_limit_bytes", "--memory, or less if the container allows less.", buffers_max as f64);
     let pauses = proxy.pauses.get();
     text.counter("proxy_resumptions_total", "Connections that have continued after a pause.", pauses.count() as f64);
     text.value(

@@ -129,27 +129,36 @@ impl ProxiedConnection<'_> {
                     _ => {}
                 }
             }
-            self.charge();
+            self.charge()?;
             self.receive(wake_at)?;
-            self.charge();
+            // A reply that the socket takes needs no memory, and an eviction would lose its job.
+            self.deliver_released();
+            self.charge()?;
         }
     }
 
-    fn charge(&self) {
+    /// Fails if the connection is evicted. Its input must then not run any more, since the library may send it again.
+    fn charge(&self) -> Result<(), Close> {
         self.proxy.charge(self.application, self.state.memory() + self.link.as_ref().map_or(0, Link::memory));
+        if self.is_evicted() { Err(Close::Memory) } else { Ok(()) }
+    }
+
+    fn is_evicted(&self) -> bool {
+        self.application.is_evicted.load(SeqCst)
     }
 
     /// Reads the input that the sockets hold, since a hang-up arrives only after that input.
     fn seek_hang_up(&mut self) -> Result<(), Close> {
         let deadline = Instant::now() + SEEK_TIME;
-        while self.state.must_seek_hang_up() && self.proxy.has_memory_to_spare() {
+        // After a hang-up, the socket holds all the input that is left.
+        while self.state.must_seek_hang_up() && (self.proxy.has_memory_to_spare() || self.application.has_hung_up()) {
             let time_left = deadline.saturating_duration_since(Instant::now());
             let [has_input] = sleep([poll_entry(&self.application.socket, true, false)], Some(time_left));
             if !has_input {
                 break;
             }
             self.receive_input(RecvFlags::DONTWAIT)?;
-            self.charge();
+            self.charge()?;
         }
         Ok(())
     }
@@ -218,7 +227,8 @@ impl ProxiedConnection<'_> {
         if self.last_leader.is_some_and(|(known, term)| known != cluster || term > self.route.term) {
             return Err(Close::Leader(OTHER_LOG.to_owned()));
         }
-        let is_wanted = || !self.bell.has_rung() && deadline.is_none_or(|deadline| Instant::now() < deadline);
+        let is_wanted =
+            || !self.bell.has_rung() && !self.is_evicted() && deadline.is_none_or(|deadline| Instant::now() < deadline);
         let began = Instant::now();
         let mut link = match self.proxy.dial(address, self.answer_timeout, &is_wanted) {
             Ok(link) => link,
@@ -271,13 +281,17 @@ impl ProxiedConnection<'_> {
         }
         // A recent floor keeps the search of the next leader short.
         let committed = self.progress.committed.fetch_max(self.state.floor(), SeqCst);
-        let delivered = self.deliver(self.state.released()).unwrap_or(self.state.released().len());
-        self.state.note_delivered(delivered);
+        self.deliver_released();
         let Some(link) = &mut self.link else { return self.state.pass_input(committed, &mut Vec::new()) };
         self.state.pass_input(committed, link.unsent.tail())?;
         // Ignore errors: the next receives show the leader's last frames, and then the end of the link.
         let _ = link.send();
         Ok(())
+    }
+
+    fn deliver_released(&mut self) {
+        let delivered = self.deliver(self.state.released()).unwrap_or(self.state.released().len());
+        self.state.note_delivered(delivered);
     }
 
     /// Sends the application as much as its socket takes.

@@ -70,14 +70,17 @@ impl Close {
             ),
             Close::BrokenReply => (
                 "broken_reply",
-                "the leader has failed during replies that were too large to hold back; raise --memory",
+                "the leader has failed during replies that were too large to hold back; raise --memory and the \
+                 limit of the container",
             ),
             Close::Crashes => {
                 ("crashes", "three leaders in a row have died or become unreachable during one request; see their logs")
             }
-            Close::Memory => {
-                ("memory", "it was the largest when memory ran out; read replies sooner, or raise --memory")
-            }
+            Close::Memory => (
+                "memory",
+                "it was among the largest when memory ran out; read replies sooner, or raise --memory and the limit \
+                 of the container",
+            ),
             Close::Crowd => {
                 ("memory", "the proxy has no memory for more connections; raise the limit of its container")
             }

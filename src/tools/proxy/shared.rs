@@ -5,6 +5,7 @@ use super::reach::Reach;
 use super::resumable::Close;
 use super::view::{ClusterView, NodeAddress, Route, Target};
 use crate::net::accept::Connections;
+use crate::net::sockets::has_hung_up;
 use crate::runtime::bell::Bell;
 use crate::runtime::memory::{self, allowance};
 use crate::runtime::metrics::{Counter, Histogram};
@@ -23,8 +24,10 @@ use std::time::{Duration, Instant};
 const HANDSHAKES_MAX: usize = 64;
 /// A connection with TLS that has been used, with the kernel's part and its empty buffers.
 const CONNECTION_BYTES: usize = 96 << 10;
-/// Connections leave a part of the process's memory to the buffers.
+/// Connections leave this part of the process's memory to the buffers and the gaps between them.
 const BUFFERS_PART_MIN: usize = 16;
+/// A connection of this size never evicts itself, so that workers with usual jobs outlast a crowd of uploads.
+const SHARE_MIN: usize = 16 << 10;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Settings {
@@ -50,6 +53,10 @@ impl Application {
         Application { socket, memory: 0.into(), is_evicted: false.into(), is_relayed: false.into() }
     }
 
+    pub(super) fn has_hung_up(&self) -> bool {
+        has_hung_up(&self.socket)
+    }
+
     fn evict(&self) {
         self.is_evicted.store(true, SeqCst);
         // This wakes its thread. Ignore errors: the application may have disconnected.
@@ -70,7 +77,7 @@ pub(super) struct Proxy {
     pub(super) connections: Arc<Connections<Application>>,
     pub(super) memory: AtomicUsize,
     /// The limit on `memory`: `--memory`, or what the connections leave of the process's memory.
-    buffers_max: AtomicUsize,
+    pub(super) buffers_max: AtomicUsize,
     /// Held by the one thread that chooses connections to close. The lists of all threads would exceed their buffers.
     evictor: Mutex<()>,
     pub(super) pauses: Histogram,
@@ -183,7 +190,7 @@ impl Proxy {
         }
         // Among thousands of busy threads, the evictor gets the processor too rarely to keep up.
         let is_far_above = memory - buffers_max > buffers_max / 4;
-        if is_far_above && bytes > buffers_max / self.connections.count().max(1) {
+        if is_far_above && bytes > SHARE_MIN.max(buffers_max / self.connections.count().max(1)) {
             application.evict();
         } else if let Some(_evictor) = self.evictor.try_lock() {
             self.evict_largest();
@@ -221,7 +228,9 @@ impl Proxy {
         match route.target {
             Target::Leader(_) => self.reach.failure_of(&route).map(|failure| failure.problem),
             Target::Plain(_) => None,
-            Target::Unknown | Target::Outage => Some("no leader is reachable".to_owned()),
+            Target::Unknown | Target::Outage => {
+                Some(self.reach.conflict.lock().clone().unwrap_or_else(|| "no leader is reachable".to_owned()))
+            }
         }
     }
 

@@ -1,15 +1,22 @@
 """One node without the package, under systemd's limits on tasks, memory and paths (deploying.md, limits.md)."""
 
+import contextlib
+import os
 import selectors
+import socket
 from collections import Counter
 from pathlib import Path
 
-from points import must, point, prints, sh
+from points import eventually, must, point, prints, sh
 from redis_line import Redis, fill
 from system import CLI, CONFIG, edit, show, unit_logs, unit_serves
 
 CROWD = 300
 VALUE = "v" * 1_000_000
+# Nodes favour clients on loopback.
+OTHER_HOST = "192.0.2.10"
+# The crowd leaves these connections to the other clients.
+SPARE_CONNECTIONS = 30
 
 
 def install() -> None:
@@ -77,15 +84,54 @@ def check_crowd(node: str, *request: str) -> None:
     point(f"{node} outlives the readers", unit_serves() and show("NRestarts") == "0")
 
 
+def begin_uploads(count: int) -> list[socket.socket]:
+    """Each client sends a SET of 1 MB without its last byte, as far as the node and the sockets take it."""
+    request = memoryview(f"*3\r\n$3\r\nSET\r\n$6\r\nupload\r\n${len(VALUE)}\r\n{VALUE}\r".encode())
+    crowd = [socket.create_connection(("127.0.0.1", 9001), 60, (OTHER_HOST, 0)) for _ in range(count)]
+    with selectors.DefaultSelector() as sending:
+        for client in crowd:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 32 << 10)
+            client.setblocking(False)
+            sending.register(client, selectors.EVENT_WRITE, request)
+        while ready := sending.select(2):
+            for key, _ in ready:
+                sending.unregister(key.fd)
+                with contextlib.suppress(ConnectionError):
+                    if rest := key.data[os.write(key.fd, key.data) :]:
+                        sending.register(key.fd, selectors.EVENT_WRITE, rest)
+    return crowd
+
+
+def pop_job() -> bool:
+    worker = Redis(9001, source=OTHER_HOST)
+    return worker.call("LPOP", "jobs") == "$3"
+
+
+def check_uploads() -> None:
+    """Unlike version 1, cgroup version 2 counts the sockets against the limit."""
+    limit = int(must(f"{CLI} config get maxclients | tail -1"))
+    crowd = begin_uploads(limit - SPARE_CONNECTIONS)
+    point(f"a new worker gets a job beside {len(crowd)} uploads of 1 MB", eventually(pop_job))
+    cgroup = Path(f"/sys/fs/cgroup{show('ControlGroup')}")
+    peak = int((cgroup / "memory.peak").read_text()) >> 20
+    sockets = must(f"grep '^sock ' {cgroup}/memory.stat")
+    point("the full node outlives the uploads", show("NRestarts") == "0", f"peak with the page cache {peak} MiB, {sockets}")
+    for client in crowd:
+        client.close()
+
+
 def limit_memory() -> None:
+    must(f"ip address add {OTHER_HOST}/32 dev lo; echo 'insecure = true' >> {CONFIG}")
     restart_with("MemoryMax=256M")
     point("the node sees MemoryMax=256M", unit_logs("may use 256 MiB"))
     assert Redis(9001).call("RPUSH", "list", VALUE) == ":1"
     assert Redis(9001).call("SET", "string", VALUE) == "+OK"
+    assert Redis(9001).call("RPUSH", "jobs", *["job"] * 100) == ":100"
     check_crowd("the empty node", "LRANGE", "list", "0", "-1")
     accepted, reply = fill(9001)
     point("MemoryMax=256M refuses keys in time", reply == "-OOM" and show("NRestarts") == "0", f"{reply} after {accepted} MiB")
     check_crowd("the full node", "MGET", "string")
+    check_uploads()
     must(f"kill -9 {show('MainPID')}")
     point("the full node returns after kill -9", unit_serves() and show("NRestarts") == "1")
 

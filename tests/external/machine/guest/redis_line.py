@@ -4,8 +4,8 @@ import socket
 
 
 class Redis:
-    def __init__(self, port: int, host: str = "127.0.0.1") -> None:
-        self.socket = socket.create_connection((host, port), 60)
+    def __init__(self, port: int, host: str = "127.0.0.1", source: str = "") -> None:
+        self.socket = socket.create_connection((host, port), 60, (source, 0))
         self.replies = self.socket.makefile("rb")
 
     def send(self, *words: str) -> None:
