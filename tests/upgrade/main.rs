@@ -12,6 +12,7 @@ mod large;
 mod level;
 mod load;
 mod mixed_proxies;
+mod mixed_sharing;
 mod nodes;
 mod proxy;
 mod pubsub;

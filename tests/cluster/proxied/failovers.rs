@@ -140,3 +140,19 @@ fn a_load_balancer_suffices_as_the_only_address() {
     let proxy = ProxyProcess::start(&cluster, &balancer, |command| command);
     count_through_faults(&mut cluster, &proxy, "PING");
 }
+
+#[test]
+fn a_read_that_a_deposed_leader_refuses_is_answered_by_the_next_leader() {
+    let cluster = Cluster::for_redis(3, &[]);
+    let (leader, _) = cluster.wait_leader();
+    let proxy = ProxyProcess::start(&cluster, &cluster.nodes[leader].client_address, |command| command);
+    let mut redis = proxy.redis();
+    assert_eq!(redis.run("SET key value"), Reply::ok());
+    assert_eq!(redis.run("GET key"), Reply::text("value"));
+    let followers = [1, 2].map(|offset| &cluster.nodes[(leader + offset) % 3]);
+    followers.iter().for_each(|node| node.signal(Signal::STOP));
+    redis.send(&["GET key"]).expect("the connection is open");
+    cluster.nodes[leader].wait_status("has stepped down", |status| !status.leads());
+    followers.iter().for_each(|node| node.signal(Signal::CONT));
+    assert_eq!(redis.receive().expect("a reply"), Reply::text("value"));
+}

@@ -7,7 +7,7 @@ use super::{add_user, log_in, start};
 use crate::harness::Cluster;
 use crate::harness::programs::{FIXTURES, Form, Sender, Step, program, words};
 use crate::harness::proxy_process::ProxyProcess;
-use crate::harness::redis::{Redis, Reply};
+use crate::harness::redis::{Redis, Reply, sha_of};
 use apexkv_kit::resp::Value;
 use apexkv_kit::{rounds, seed};
 use rand::SeedableRng;
@@ -24,6 +24,8 @@ const UNMASKED: [&str; 3] = ["dbsize", "flushdb", "flushall"];
 const UNANSWERED: [&str; 2] = ["client reply", "client kill"];
 /// These name another database, or all.
 const LEAVING: [&str; 4] = ["move", "copy", "flushall", "select"];
+/// Each application loads it first, and no confined user can take it away.
+const SCRIPT: &str = "return(1)";
 const FIXTURE_STEPS: usize = 60;
 
 #[derive(Debug, Default)]
@@ -55,14 +57,9 @@ impl<'a> Application<'a> {
         for command in ["HELLO 3", "CLIENT TRACKING ON BCAST", "SUBSCRIBE news1", "SSUBSCRIBE news1", "PSUBSCRIBE *"] {
             assert!(!listener.value(words(command)).is_error(), "{command}");
         }
-        Application {
-            address,
-            user,
-            sender,
-            listener,
-            shared: log_in(address, user, sender.home),
-            seen: Observations::default(),
-        }
+        let mut shared = log_in(address, user, sender.home);
+        assert_eq!(shared.run(&format!("SCRIPT LOAD {SCRIPT}")), Reply::Text(sha_of(SCRIPT)));
+        Application { address, user, sender, listener, shared, seen: Observations::default() }
     }
 
     fn run(&mut self, number: usize, step: &Step) {
@@ -157,7 +154,11 @@ impl<'a> Application<'a> {
         self.seen.keys = contents(&mut self.shared);
         let Reply::Text(keyspace) = self.shared.run("INFO keyspace") else { panic!("INFO fails") };
         let others = keyspace.lines().filter(|line| line.starts_with("db") && !line.starts_with(&format!("db{home}:")));
-        assert!(self.user == "unconfined" || others.count() == 0, "{keyspace}");
+        if self.user != "unconfined" {
+            assert_eq!(others.count(), 0, "{keyspace}");
+            assert_eq!(self.shared.run(&format!("EVALSHA {} 0", sha_of(SCRIPT))), Reply::Number(1));
+            assert_eq!(self.shared.pipeline(&["FLUSHALL", "DBSIZE"]), [Reply::ok(), Reply::Number(0)]);
+        }
         self.seen
     }
 }

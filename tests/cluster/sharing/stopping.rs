@@ -1,9 +1,11 @@
 //! The operator sees who does harm, and can always take that user's rights away.
 
 use super::{add_user, as_root, browse, log_in, secret_of, start};
+use crate::comparison::client::{client, output_of};
 use crate::harness::node::TIMEOUT;
 use crate::harness::redis::{Redis, Reply, assert_closed, open_tls};
-use crate::harness::{Cluster, STEADY, wait_for};
+use crate::harness::small_disk::SmallDisk;
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::user::{Grant, Hash, User};
 
 const ENDLESS: &[u8] = b"EVAL \"redis.call('SET', 'half', 1) while true do end\" 0\r\n";
@@ -74,6 +76,41 @@ fn every_removal_of_rights_works_on_a_full_index_for_a_client_with_a_session() {
     }
     let version = admin.accounts().expect("root may")[0].version;
     admin.remove_user("reports", version).expect("it needs no room");
+}
+
+#[test]
+fn every_removal_of_rights_works_through_tls_on_full_disks() {
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
+    cluster.certify(env!("CARGO_BIN_EXE_apexkv").as_ref());
+    let scratch = cluster.scratch().to_owned();
+    let small_disk = |(number, node)| SmallDisk::new(node, &scratch.join(format!("disk-{number}")), 24 << 20);
+    let disks: Vec<_> = cluster.nodes.iter_mut().enumerate().map(small_disk).collect();
+    cluster.start_all();
+    let certs = scratch.join("certs");
+    std::fs::write(scratch.join("user.secret"), secret_of("reports")).expect("the scratch directory is writable");
+    let change_user = |change: &str| {
+        let mut command =
+            client(&cluster, &["--user", "root", "--secret-file", "certs/root.secret", "--tls-dir", "certs"]);
+        let result = output_of(command.arg("user").args(change.split(' ')));
+        assert_eq!(result.code, Some(0), "{change}: {}", result.output());
+    };
+    change_user("add reports --secret-from user.secret --grant read-write:r/ --grant read:other/");
+    change_user("secret reports");
+    let leader = &cluster.nodes[cluster.wait_leader().0].client_address;
+    let mut producer = Redis::over(open_tls(leader, &certs).expect("the port is open"));
+    assert_eq!(producer.call(&["AUTH", "reports", secret_of("reports")]).expect("a reply"), Reply::ok());
+    let is_refused = |number: usize| {
+        if number == 200 {
+            disks.iter().for_each(SmallDisk::fill_if_simulated);
+        }
+        producer.run(&format!("SET r/{number} {number:020000}")).is_error("MISCONF")
+    };
+    (0..10_000).position(is_refused).expect("the disks fill up");
+    for change in ["revoke reports read:other/", "secret reports --only", "disable reports", "remove reports"] {
+        change_user(change);
+    }
+    let read = producer.call(&["GET", "r/0"]);
+    assert!(!matches!(read, Ok(Reply::Text(_))), "the removed user still reads");
 }
 
 #[test]
