@@ -24,7 +24,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: healing-test audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
-.PHONY: kubernetes-test machine-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
+.PHONY: kubernetes-test machine-test compose-test recipes-test recovery-drill bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -110,6 +110,7 @@ help-all:
 	@echo '  machine-test       follow the manual with the package, systemd, Docker and Compose; needs root and Debian; ARGS=--help lists the parts'
 	@echo '  compose-test       only the parts of machine-test for Docker and Compose'
 	@echo '  recipes-test       run the recipes of the manual that delete or overwrite; needs rclone, openssl, Redis, etcd and kubeadm'
+	@echo '  recovery-drill     lose two nodes and then the site, and recover as the manual says; needs rclone and SeaweedFS'
 	@echo '  sharding-test      run the recipes for several clusters; needs nutcracker and Sidekiq, and downloads kube-apiserver'
 	@echo
 	@echo 'Measure:'
@@ -225,7 +226,7 @@ UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/r
 	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade -- upgraded $(3) --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	$(call UPGRADE,$(RELEASED),4,mixed_proxies::)
+	$(call UPGRADE,$(RELEASED),4,mixed_proxies:: mixed_sharing::)
 	$(call UPGRADE,$(RELEASE_0_4),4,proxy:: large::)
 	$(call UPGRADE,$(LEVEL_3_RELEASE),3)
 	$(call UPGRADE,$(LEVEL_2_RELEASE),2)
@@ -447,6 +448,11 @@ compose-test:
 
 recipes-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/deploy/recipes.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
+recovery-drill: $(if $(NEW),,build) bullmq
+	@NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/bench \
+	unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --net sh -c 'ip link set lo up && exec "$$@"' sh \
+	python3 -B tests/external/deploy/drill.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:
 	promtool check rules src/deploy/alerts.yaml src/deploy/proxy-alerts.yaml

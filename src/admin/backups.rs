@@ -3,7 +3,7 @@
 
 use crate::service::cluster::archivers;
 use crate::service::cluster::clock::{AGE_MAX_MS, PublishedTime};
-use crate::storage::files::reserved::LAST_BACKUP;
+use crate::storage::files::reserved::{ARCHIVE_COPY, LAST_BACKUP};
 use crate::storage::index::store::Store;
 use crate::storage::index::value_pages::ValuePages;
 use serde_json::{Value, json};
@@ -13,6 +13,8 @@ pub(super) struct KnownBackups {
     began_ms: u64,
     /// The newest time that a continuous backup can restore.
     archived_ms: u64,
+    /// The same for its copy in another site.
+    copied_ms: u64,
     /// False if the node is behind or cut off, and so may lack a newer record.
     is_current: bool,
 }
@@ -26,7 +28,8 @@ impl KnownBackups {
             return None;
         }
         let archived_ms = archivers::list(store, cluster).iter().map(|(_, archive)| archive.unix_ms).max().unwrap_or(0);
-        Some(KnownBackups { began_ms: last_backup_ms(store)?, archived_ms, is_current })
+        let copied_ms = archivers::copy(store, cluster).map_or(0, |copy| copy.unix_ms.max(1));
+        Some(KnownBackups { began_ms: last_backup_ms(store)?, archived_ms, copied_ms, is_current })
     }
 
     /// Returns `None` if the node cannot tell whether there is a backup.
@@ -36,6 +39,7 @@ impl KnownBackups {
         Some(json!({
             "age_ms": age_ms(self.began_ms),
             "continuous_age_ms": age_ms(self.archived_ms),
+            "copy_age_ms": age_ms(self.copied_ms),
             "is_current": self.is_current,
             "text": text,
         }))
@@ -44,15 +48,22 @@ impl KnownBackups {
     fn describe(&self, now_ms: u64) -> Option<String> {
         let bound = if self.is_current { "" } else { "at most " };
         let mut parts = Vec::new();
-        for (name, time_ms) in [("last", self.began_ms), ("continuous", self.archived_ms)] {
+        for (name, time_ms) in [
+            ("last backup", self.began_ms),
+            ("continuous backup", self.archived_ms),
+            ("copy elsewhere", self.copied_ms),
+        ] {
             if time_ms.saturating_sub(now_ms) > AGE_MAX_MS {
-                parts.push(format!("the {name} backup is dated in the future: check the clocks"));
+                parts.push(format!("the {name} is dated in the future: check the clocks"));
             } else if time_ms > 0 {
-                parts.push(format!("the {name} backup is {bound}{} old", rounded(now_ms.saturating_sub(time_ms))));
+                parts.push(format!("the {name} is {bound}{} old", rounded(now_ms.saturating_sub(time_ms))));
             }
         }
         if parts.is_empty() {
             return self.is_current.then(|| "no backup is recorded".to_owned());
+        }
+        if self.archived_ms > 0 && self.copied_ms == 0 && self.is_current {
+            parts.push("no copy elsewhere is recorded".to_owned());
         }
         Some(parts.join("; "))
     }
@@ -66,9 +77,9 @@ pub(crate) fn keep_cached(store: &Store) {
 }
 
 fn cold_records(store: &Store) -> impl Iterator<Item = ValuePages> {
-    let last = store.lookup(LAST_BACKUP).map(|located| ValuePages::of(LAST_BACKUP, &located));
+    let last = [LAST_BACKUP, ARCHIVE_COPY].map(|key| store.lookup(key).map(|located| ValuePages::of(key, &located)));
     let archives = archivers::records(store).into_iter().map(|(key, located)| ValuePages::of(&key, &located));
-    archives.chain(last).filter(|pages| !pages.are_cached())
+    archives.chain(last.into_iter().flatten()).filter(|pages| !pages.are_cached())
 }
 
 /// Rounds down to the largest unit that fits twice.

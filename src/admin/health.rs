@@ -210,7 +210,13 @@ const CHECKS: [(&str, ReadinessCheck); 6] = [
 ];
 
 fn leader(status: &StatusView) -> Option<String> {
-    status.current().leader.is_none().then(|| "none is known".to_owned())
+    if status.current().leader.is_some() {
+        return None;
+    }
+    let waits = status.member.get().is_some_and(|member| member.peers.succession().waits());
+    let reason =
+        if waits { "this node waits, because another cluster serves in place of its own" } else { "none is known" };
+    Some(reason.to_owned())
 }
 
 fn member(status: &StatusView) -> Option<String> {

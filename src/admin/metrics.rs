@@ -178,6 +178,10 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
             text.gauge("last_backup_timestamp_seconds", help, (began_ms / 1000) as f64);
         }
     }
+    if let Some(copy) = archivers::copy(&member.store, member.cluster) {
+        let help = "The newest time that the copy of the archive can restore, in seconds since the Unix epoch.";
+        text.gauge("archive_copy_timestamp_seconds", help, (copy.unix_ms / 1000) as f64);
+    }
     for (user, archive) in archivers::list(&member.store, member.cluster) {
         let labels = format!("{{user=\"{}\",archive=\"{}\"}}", label(&user), archive.id);
         let help = "The newest time that a continuous backup can restore, in seconds since the Unix epoch.";

@@ -56,7 +56,7 @@ const GROUPS: [(&str, &str); 11] = [
     ),
     ("Behind a load balancer", "drain-delay advertise-balancer"),
     ("A single node in a container", "setup-dir setup-also"),
-    ("Membership", "join replace-after founded-file"),
+    ("Membership", "join replace-after founded-file ignore-cluster"),
     ("Log messages", "log-level log-format slow"),
     ("Timeouts", "request-timeout election-timeout heartbeat-interval disk-stall-handover"),
     (

@@ -71,6 +71,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "The cluster refuses all writes: unless its data has moved, run apexkv-client move unfence" }
+      - alert: ApexKVTwoClusters
+        expr: apexkv_problem{cause="two_clusters"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has met a second cluster after a restore: apexkv-client status names both" }
       - alert: ApexKVLongCommand
         # The node reports this for a minute after its end, so one scrape suffices.
         expr: apexkv_problem{cause="long_command"} > 0
@@ -107,13 +111,13 @@ groups:
       - alert: ApexKVRefusesRequests
         # The excluded causes have alerts of their own. An index at its limit is full only now and then, while keys expire.
         expr: >-
-          max_over_time(apexkv_problem{cause!~"corruption|disk|divergence|disk_stall|certificate|majority|leader|forwarding"}[1m]) == 3
+          max_over_time(apexkv_problem{cause!~"corruption|disk|divergence|disk_stall|certificate|majority|leader|forwarding|two_clusters"}[1m]) == 3
         for: 2m
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} refuses requests ({{ $labels.cause }}): apexkv-client status names the remedy" }
       - alert: ApexKVNeedsAttention
         # The index, the disk, the memory or the leases are at 80 %, a clock is wrong, or the node waits to become a member.
-        expr: apexkv_problem{cause!~"certificate|connections|behind|link|read_only|long_command"} == 2
+        expr: apexkv_problem{cause!~"certificate|connections|behind|link|read_only|long_command|archive"} == 2
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy" }
@@ -186,6 +190,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The continuous backup is {{ $value | humanizeDuration }} behind: read its log, or run apexkv-client backup --forget"
+      - alert: ApexKVArchiveCopyOld
+        expr: time() - max by (namespace, cluster) (apexkv_archive_copy_timestamp_seconds) > 600
+        labels: { severity: warning }
+        annotations:
+          summary: "The copy of the archive is {{ $value | humanizeDuration }} old: read the log of apexkv-offsite.service"
       - alert: ApexKVArchiveGap
         # For an hour after each new gap. The count falls when retention deletes one.
         expr: >-

@@ -102,6 +102,12 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app: apexkv}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: {app: apexkv}
       containers:
         - name: apexkv
           # Build it with `apexkv deploy docker`, push it to your registry, and write its name with a tag here.

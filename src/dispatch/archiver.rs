@@ -2,12 +2,13 @@
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::replica::permissions::Permissions;
-use crate::service::cluster::archivers::{self, ArchivePosition};
+use crate::service::cluster::archivers::{self, ArchiveCopy, ArchivePosition};
 use crate::service::cluster::clock::unix_ms;
 use crate::service::fault::Fault;
 use crate::service::limits::ARCHIVES_MAX;
 use crate::service::users::identity::DEFAULT;
 use crate::storage::files::record::Operation;
+use crate::storage::files::reserved::ARCHIVE_COPY;
 use apexkv_client::user::Need;
 
 /// Confirms that this node leads, and that the client may back up. Returns the id of the cluster.
@@ -42,7 +43,21 @@ pub(crate) fn report(request: &mut Blocking<'_>, mut position: ArchivePosition) 
     Ok(())
 }
 
-/// Removes the positions of the client's archives, or all positions if it is an admin. Returns their users.
+/// Stores the time of the newest state in the copy of an archive.
+pub(crate) fn report_copy(request: &mut Blocking<'_>, copied_cluster: u128, unix_ms: u64) -> Result<(), Failure> {
+    let (cluster, permissions) = confirm(request)?;
+    if copied_cluster != cluster {
+        return Err(
+            Fault::failed("the file belongs to another cluster; check that the archiver follows this one").into()
+        );
+    }
+    let user = request.principal.identity.name().unwrap_or(DEFAULT).to_owned();
+    let value = ArchiveCopy { cluster, unix_ms, user }.encode();
+    request.commit(&[Operation::Set { key: ARCHIVE_COPY, value: &value }], permissions)?;
+    Ok(())
+}
+
+/// Removes the records of the client's archives and copy, or all records if it is an admin. Returns their users.
 pub(crate) fn forget(request: &mut Blocking<'_>) -> Result<Vec<String>, Failure> {
     let (cluster, permissions) = confirm(request)?;
     let own = request.principal.identity.name().unwrap_or(DEFAULT);
@@ -51,6 +66,13 @@ pub(crate) fn forget(request: &mut Blocking<'_>) -> Result<Vec<String>, Failure>
         if user == own || permissions.include(Need::Admin) {
             let key = archivers::key_of(position.id, &user);
             request.commit(&[Operation::Remove { key: &key }], permissions.clone())?;
+            users.push(user);
+        }
+    }
+    let copy = archivers::copy(&request.attached.values.store, cluster);
+    if let Some(ArchiveCopy { user, .. }) = copy.filter(|copy| copy.user == own || permissions.include(Need::Admin)) {
+        request.commit(&[Operation::Remove { key: ARCHIVE_COPY }], permissions)?;
+        if !users.contains(&user) {
             users.push(user);
         }
     }

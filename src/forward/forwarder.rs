@@ -87,6 +87,11 @@ impl Forwarder {
         self.peers.upgrade().map(|peers| peers.own())
     }
 
+    /// See [`Peers::hides_from_proxies`].
+    pub(crate) fn hides_from_proxies(&self) -> bool {
+        self.peers.upgrade().is_some_and(|peers| peers.hides_from_proxies())
+    }
+
     /// Whether a leader of a later term is known.
     pub(crate) fn is_deposed(&self, term: u64) -> bool {
         let position = self.position.latest();

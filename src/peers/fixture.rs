@@ -160,7 +160,9 @@ impl TestHost {
         position.publish(Arc::new(recovered));
         let (watermarks_file, watermarks_payload) =
             SlotFile::open(&self.disk(), "marks").expect("the watermarks are intact");
+        let OpenedStorage { snapshots, store, disk, .. } = opened();
         let config = PeersConfig {
+            succession: SuccessionConfig { disk, store, surroundings: Arc::default(), ignored: Vec::new() },
             endpoint: self.endpoint(boot),
             bootstrap: bootstrap.clone(),
             own,
@@ -171,7 +173,7 @@ impl TestHost {
             listeners: self.listeners(),
             watermarks_file,
             watermarks_payload,
-            snapshots: opened().snapshots,
+            snapshots,
             on_corruption: Arc::new(|error| panic!("corruption: {error}")),
             metrics: Arc::default(),
         };

@@ -5,10 +5,9 @@ use crate::storage::files::membership::{Member, Role};
 
 /// A node cannot tell a lost majority from its own isolation, so the advice must suit both.
 const REMEDY: &str = "Start or reconnect them, with their own data directories: without a majority, no member can be \
-    replaced, added or removed. If no node has a leader and their data is lost, stop all nodes, run `apexkv backup \
-    DATA_DIR FILE` on each survivor, and then `apexkv restore FILE` with the newest file on every node, with its \
-    flags and a new data directory. The latest writes may be missing, so keep the old directories, but never start \
-    them beside the new cluster. The steps are in docs/backup.md.";
+    replaced, added or removed. If no node has a leader and their data is lost, stop all nodes, and keep their \
+    directories. On one survivor, run `apexkv restore` with these directories and any archive, as a cluster of one. \
+    Then start the others empty, with --join. The latest writes may be missing. The steps are in docs/recovery.md.";
 
 /// Returns `None` if a node is connected to a majority, or else sentences that continue after the node's name.
 pub(crate) fn describe_loss(members: &[Member], is_connected: impl Fn(NodeId) -> bool) -> Option<String> {

@@ -65,12 +65,22 @@ impl Node {
 
     /// The round trip to the nearest majority in ticks. With too few links for a majority, the longest known round trip.
     pub(crate) fn quorum_round_trip(&self) -> u32 {
+        self.nearest_round_trips().pop().unwrap_or(0)
+    }
+
+    /// Like [`Node::quorum_round_trip`], but `None` with too few links for a majority.
+    pub(crate) fn measured_quorum_round_trip(&self) -> Option<u32> {
+        self.nearest_round_trips().get(quorum::majority(self.config().voters.len()) - 1).copied()
+    }
+
+    /// The known round trips to the voters of the nearest majority, in ascending order.
+    fn nearest_round_trips(&self) -> Vec<u32> {
         let voters = &self.config().voters;
         let measured = |voter: &NodeId| if *voter == self.id { Some(0) } else { self.round_trips.to(*voter) };
         let mut round_trips: Vec<u32> = voters.iter().filter_map(measured).collect();
         round_trips.sort_unstable();
         round_trips.truncate(quorum::majority(voters.len()));
-        round_trips.pop().unwrap_or(0)
+        round_trips
     }
 
     /// Returns the least argument of [`Node::set_stretch`] that leaves time for an election.

@@ -8,9 +8,9 @@ use crate::raft::node::{Node, Role};
 const YIELD_TICKS: u32 = 20;
 
 impl Node {
-    /// Reports whether a leader may hold a read lease that relies on this node. A bound node grants no pre-vote or
-    /// vote, and does not campaign. Neither a broken link nor a new term ends that. A leadership transfer overrides it,
-    /// because the leader that orders one has given up its lease.
+    /// Reports whether a leader may hold a read lease that relies on this node, or another cluster may have replaced
+    /// this one. A bound node grants no pre-vote or vote, and does not campaign. Neither a broken link nor a new term
+    /// ends that. A leadership transfer overrides it, because the leader that orders one has given up its lease.
     pub(crate) fn set_bound(&mut self, is_bound: bool) {
         self.is_bound = is_bound;
     }

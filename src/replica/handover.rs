@@ -20,6 +20,8 @@ pub(crate) enum HandoverPhase {
 #[derive(Debug, Default)]
 pub(crate) struct Handover {
     pub(crate) phase: HandoverPhase,
+    /// Nobody has asked for this handover, so it is abandoned unless the leader quiesces.
+    pub(crate) is_optional: bool,
     /// The process was asked to stop.
     pub(crate) stopping: bool,
     /// Set while the node sends its clients away: the earliest time of its next handover.

@@ -46,6 +46,8 @@ pub(crate) struct ReplicaOptions<C> {
     pub(crate) supported_levels: Option<Arc<SupportedLevels>>,
     pub(crate) direct_rounds: Option<Arc<DirectRounds<C>>>,
     pub(crate) read_leases: Option<RecoveredPromise>,
+    /// On a restored node: the key that links its cluster to the source.
+    pub(crate) lineage_link: Option<Vec<u8>>,
 }
 
 /// The promise note of read leases. The last process may have made a promise just before it ended.
@@ -69,6 +71,7 @@ impl<C: Clone> Replica<C> {
         replica.applier.origins.collect(options.origin_source);
         replica.applier.collect_messages();
         replica.admission_control = options.has_admission_control;
+        replica.unrecorded_link = options.lineage_link.map(|key| (key, 0));
         replica.controller.eligible = options.auto_join;
         replica.controller.departures.published = options.departures;
         if let Some(levels) = options.supported_levels {

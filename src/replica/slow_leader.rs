@@ -26,7 +26,7 @@ impl SlowLeaderDetector {
     /// Records a silence that has just ended, and that only a timeout stretched for the leader would tolerate.
     pub(super) fn record(&mut self, length: u64, now: u64) {
         // One long outage is no lasting slowness.
-        if now >= self.tolerates_until && length < WINDOW_MS / 10 {
+        if !self.is_tolerant(now) && length < WINDOW_MS / 10 {
             self.silences.push_back(Silence { end: now, length });
         }
     }
@@ -41,6 +41,11 @@ impl SlowLeaderDetector {
             self.silences.clear();
         }
         self.silences.retain(|silence| now < silence.end + WINDOW_MS);
+    }
+
+    /// Whether a slow leader was replaced only a short time ago.
+    pub(super) fn is_tolerant(&self, now: u64) -> bool {
+        now < self.tolerates_until
     }
 
     pub(super) fn is_leader_slow(&self) -> bool {

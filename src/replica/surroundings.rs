@@ -32,6 +32,18 @@ pub(crate) struct Surroundings {
     pub(crate) archived: Option<u64>,
     /// The last entry that all connected archivers have.
     pub(crate) connected_archiver: Option<u64>,
+    pub(crate) participation: Participation,
+}
+
+/// Whether a node takes part in elections. `peers/succession` decides.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Participation {
+    #[default]
+    Full,
+    /// It stays out until it hears a leader, or until this time on the machine's clock.
+    AsksUntil(u64),
+    /// It stays out, and shows no client its state, because another cluster has taken the place of its own.
+    Waits,
 }
 
 /// One measurement of this node's disk.

@@ -82,6 +82,7 @@ const ADDED: &[(&str, &str)] = &[
     ("founded_file", "this member could not create the file of --founded-file"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("headroom_small", "the reserve may be too small to drain a full disk"),
+    ("leader_moves", "the leader hands over to a voter that is much nearer to a majority"),
     ("log_forked", "this node's committed log contradicts the leader's, or matches it again"),
     ("memory_limit", "the limit on the memory, at the start and after a change"),
     ("memory_overdraft", "the audit of a debug build has found work beyond its grant"),

@@ -5,6 +5,7 @@ use crate::replica::Replica;
 use crate::replica::actions::Actions;
 use crate::replica::agreed_time::ClusterTime;
 use crate::replica::event::Event;
+use crate::replica::placement::PlacementReport;
 use crate::replica::position::Position;
 use crate::replica::read_lease::shared::ReadLeaseMessage;
 use crate::service::pubsub::Leadership;
@@ -44,6 +45,9 @@ pub(crate) trait RaftHost<C> {
 
     /// Whether the peer reports that it has sent all its clients away.
     fn has_drained(&self, peer: NodeId) -> bool;
+
+    /// What the peer last reported for the placement of the leader, if its release does that.
+    fn placement_of(&self, peer: NodeId) -> Option<PlacementReport>;
 
     /// Tells the nodes that forward requests that long work advances.
     fn announce_progress(&mut self);

@@ -151,8 +151,9 @@ impl<C: Clone> ReplicaDriver<C> {
 
     fn read_inputs(&mut self, host: &impl RaftHost<C>) {
         let machine_ms = host.machine_clock().as_millis() as u64;
-        self.replica.set_clocks(host.age_clock(machine_ms), machine_ms);
+        // Together, the surroundings and the clock decide whether the node takes part in elections.
         self.replica.set_surroundings(self.published.shared.surroundings.latest());
+        self.replica.set_clocks(host.age_clock(machine_ms), machine_ms);
         self.replica.set_leaving(self.published.shared.drain.has_begun());
     }
 
@@ -195,6 +196,9 @@ impl<C: Clone> ReplicaDriver<C> {
         }
         self.replica.note_drained(|peer| host.has_drained(peer));
         self.replica.tick_after_wait(elapsed_ms, self.planned_wait_ms);
+        if let Some(status) = self.replica.place_leader(|peer| host.placement_of(peer)) {
+            *self.published.shared.placement.lock() = status;
+        }
         self.timeout_reporter.report(&self.replica, &self.published.time);
         self.has_ticked = true;
         if let Some(obstacle) = self.replica.take_obstacle() {

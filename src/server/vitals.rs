@@ -207,6 +207,7 @@ impl Vitals {
             log: None,
             space: self.disk_figures().report,
             links: self.links(),
+            placement: status.member.get().map(|member| member.shared.placement.lock().report),
         };
     }
 

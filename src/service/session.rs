@@ -2,6 +2,7 @@
 
 use crate::peers::cursors::Cursors;
 use crate::replica::fences::Fences;
+use crate::replica::placement::PlacementStatus;
 use crate::replica::surroundings::PublishedSurroundings;
 use crate::runtime::bell::Bell;
 use crate::service::activity::command_stats::CommandStats;
@@ -105,6 +106,7 @@ pub(crate) struct SharedState {
     /// The fences that other nodes have asked for. The executor runs none of the requests that they exclude.
     pub(crate) fences: Mutex<Fences>,
     pub(crate) space: PublishedSpace,
+    pub(crate) placement: Mutex<PlacementStatus>,
     pub(crate) surroundings: Arc<PublishedSurroundings>,
     /// The bytes in use of [`SharedState::excess_memory`].
     pub(crate) excess_bytes: Arc<AtomicUsize>,

@@ -130,20 +130,22 @@ pub(super) enum Tool {
     },
     /// Restore a backup into the data directory of a member of a new cluster
     ///
-    /// FILE is a backup, or the directory of `apexkv-client backup --follow`. Takes the server's flags, environment and
-    /// config file: insert `restore FILE --now TIME` after `apexkv` in the command that starts the node. Run this for
-    /// each member, with the same FILE, TIME and members, and an empty directory, before starting any node. The new
-    /// cluster's id is derived from these, so the nodes need no contact beforehand.
+    /// Name all sources that are left. The newest is restored, and none is changed. Takes the server's flags,
+    /// environment and config file: insert `restore SOURCE --now TIME` after `apexkv` in the command that starts the
+    /// node.
+    ///
+    /// After the loss of a majority, restore one node at the address of an old member, with --peers naming only that
+    /// node. Then start the others empty, with --join. Or run this for each member, with the same backup, TIME and
+    /// members, before starting any node. The new cluster's id is derived from these.
     ///
     /// Keys keep their versions. With --now, new versions are higher than those of any earlier cluster, and TTLs count
     /// the time since the backup.
     ///
-    /// The whole file is verified before anything is created. Its checksums detect corruption, and --sha256 also
+    /// Every source is verified before anything is created. Checksums detect corruption, and --sha256 also
     /// detects tampering. The data directory must be empty. An interrupted restore leaves a directory that is empty or
     /// that a node refuses to start on: empty it and restore again.
     ///
-    /// FILE may be a pipe, or - for standard input. The data directory's disk then also needs space for a temporary
-    /// copy.
+    /// For a pipe or the directory of a node, the data directory's disk also needs space for a temporary copy.
     ///
     /// Never restore a single node of a restored cluster that has served clients since. Restore all nodes, or let that
     /// node catch up from the others.
@@ -242,8 +244,12 @@ pub(super) struct TimelineArguments {
 
 #[derive(Debug, Args)]
 pub(super) struct RestoreArguments {
-    /// The backup, - for standard input, or the directory of a continuous backup
-    pub(super) file: PathBuf,
+    /// A backup, - for standard input, the directory of a continuous backup, or the data directory of a stopped node
+    #[arg(required = true, value_name = "SOURCE")]
+    pub(super) sources: Vec<PathBuf>,
+    /// Restore into TMPDIR, load the result as a node would, and delete it. Needs no settings, and opens no socket
+    #[arg(long)]
+    pub(super) rehearse: bool,
     #[command(flatten)]
     pub(super) point: PointArguments,
     /// The present, the same on all members and with a zone, as from `date -Iseconds`; a sole member may leave TIME out
@@ -253,7 +259,7 @@ pub(super) struct RestoreArguments {
     /// Expected SHA-256 of the backup, as printed when it was written
     #[arg(long, value_name = "HEX", value_parser = sha256)]
     pub(super) sha256: Option<String>,
-    /// Without --now: use N for the Nth cluster restored from FILE, if clients have used an earlier one
+    /// Without --now: use N for the Nth cluster restored from SOURCE, if clients have used an earlier one
     #[arg(
         long,
         value_name = "N",

@@ -204,7 +204,8 @@ impl VerifiedBackup {
         progress: ProgressFn<'_>,
     ) -> Result<Ageing> {
         let bootstrap = self.bootstrap_record(members);
-        let mut restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?.with_level(self.level());
+        let restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?;
+        let mut restorer = restorer.with_level(self.level()).with_source(self.contents.header.cluster);
         let records = self.contents.locations.iter().map(|location| u64::from(location.bytes));
         match restorer.plan_files(records, self.size_flags) {
             Ok(None) => {}

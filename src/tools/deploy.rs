@@ -6,7 +6,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use std::path::Path;
 
 /// Name, purpose and text of each file.
-const FILES: [(&str, &str, &str); 14] = [
+const FILES: [(&str, &str, &str); 17] = [
     ("alerts", "Prometheus alert rules for the nodes", include_str!("../deploy/alerts.yaml")),
     (
         "compose",
@@ -35,6 +35,11 @@ const FILES: [(&str, &str, &str); 14] = [
         "Manifest for daily backups of these nodes",
         include_str!("../deploy/kubernetes-backup.yaml"),
     ),
+    (
+        "offsite",
+        "Script apexkv-offsite, which copies the archive away with rclone",
+        include_str!("../deploy/apexkv-offsite"),
+    ),
     ("proxy-alerts", "Prometheus alert rules for the proxies", include_str!("../deploy/proxy-alerts.yaml")),
     ("systemd", "Unit for /etc/systemd/system/apexkv.service", include_str!("../deploy/apexkv.service")),
     (
@@ -51,6 +56,16 @@ const FILES: [(&str, &str, &str); 14] = [
         "systemd-backup-timer",
         "Unit for /etc/systemd/system/apexkv-backup.timer",
         include_str!("../deploy/apexkv-backup.timer"),
+    ),
+    (
+        "systemd-offsite",
+        "Unit for /etc/systemd/system/apexkv-offsite.service",
+        include_str!("../deploy/apexkv-offsite.service"),
+    ),
+    (
+        "systemd-offsite-timer",
+        "Unit for /etc/systemd/system/apexkv-offsite.timer",
+        include_str!("../deploy/apexkv-offsite.timer"),
     ),
     (
         "systemd-proxy",

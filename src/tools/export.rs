@@ -5,28 +5,20 @@ use super::arguments::OfflineExportArguments;
 use super::backup_file::VerifiedBackup;
 use super::backup_reader::ProgressFn;
 use super::output::{EarlyExit, ToolOutput, inspect_directory, note, terminal_bar, warn};
+use super::scratch::{self, MEMBER};
 use super::source::{BackupSource, age_ttls, note_expired};
 use crate::error::{Error, Result};
 use crate::protocols::export::{self, ExportReader};
-use crate::runtime::{system, threads};
+use crate::runtime::system;
 use crate::service::cluster::clock::unix_ms;
 use crate::service::replies::values::Values;
 use crate::storage::disk::real::RealDisk;
 use crate::storage::files::reserved::{CLOCK, LEASES, LIBRARIES, split_database, split_element};
 use crate::storage::index::pinned::PinnedIndex;
 use apexkv_client::protocol::BACKUP_PART_BYTES;
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 use std::collections::HashSet;
-use std::fs::Permissions;
-use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
 use std::sync::Arc;
-
-/// The only member of the scratch directory's cluster, which never runs.
-const MEMBER: &str = "export:1";
 
 fn has_prefix(key: &[u8], prefix: &[u8]) -> bool {
     split_database(key).is_some_and(|(_, name)| name.starts_with(prefix))
@@ -42,26 +34,10 @@ fn collections(backup: &VerifiedBackup, prefix: &[u8], progress: ProgressFn<'_>)
     Ok(ids)
 }
 
-/// The scratch directory holds the values in plain text, so it must not outlast an interrupt.
-fn remove_on_interrupt(path: PathBuf) -> Result<()> {
-    let mut signals = Signals::new([SIGINT, SIGTERM]).map_err(Error::io("handle signals"))?;
-    let wait = move || {
-        if let Some(signal) = signals.forever().next() {
-            // It is not empty if the main thread has just added a file.
-            while std::fs::remove_dir_all(&path).is_err_and(|error| error.kind() == ErrorKind::DirectoryNotEmpty) {}
-            std::process::exit(128 + signal);
-        }
-    };
-    threads::spawn("signals", wait).map(drop)
-}
-
 pub(super) fn run(arguments: &OfflineExportArguments, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
     let prefix = arguments.prefix.as_bytes();
     let source = BackupSource::open(&arguments.source, &arguments.point)?;
-    let scratch =
-        tempfile::Builder::new().prefix("apexkv-export-").permissions(Permissions::from_mode(0o700)).tempdir();
-    let scratch = scratch.map_err(Error::io("create a scratch directory; set TMPDIR"))?;
-    remove_on_interrupt(scratch.path().to_owned())?;
+    let scratch = scratch::create("export")?;
     let (bar, progress) = terminal_bar();
     let mut backup = source.verify(scratch.path(), None, &progress)?;
     let ids = collections(&backup, prefix, &progress)?;
@@ -74,10 +50,7 @@ pub(super) fn run(arguments: &OfflineExportArguments, output: &mut ToolOutput) -
     let disk = Arc::new(RealDisk::open(scratch.path())?);
     let restored = backup.restore(disk, MEMBER, &[MEMBER.to_owned()], &is_wanted, &progress);
     bar.finish_and_clear();
-    let ageing = restored.map_err(|error| match error {
-        Error::Io { doing, source } => Error::Io { doing: format!("{doing} (TMPDIR names another place)"), source },
-        other => other,
-    })?;
+    let ageing = restored.map_err(scratch::explain)?;
     let header = backup.contents.header;
     drop(backup);
 

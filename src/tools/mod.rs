@@ -14,8 +14,11 @@
 //! | `manual.rs` | `apexkv man`, `apexkv completions` | the command line |
 //! | `proxy/` | `apexkv proxy` | the frames in `src/connection/attachment/` |
 //! | `restore.rs` | `apexkv restore` | `backup_file.rs`, `backup_reader.rs`, [`crate::storage::recovery::restore`] |
+//! | `rehearsal.rs` | `apexkv restore --rehearse` | what `restore.rs` uses, and the start of a node's storage |
 //! | `timeline/` | `apexkv timeline` | `archive/` |
 //! | `source.rs`, `archive/`, `ageing.rs` | | the state of a backup or an archive at some point; its TTLs |
+//! | `newest_source.rs`, `survivor.rs` | | the newest of several sources; the directory of a stopped node as one |
+//! | `scratch.rs` | | a private directory for a restored state |
 //! | `arguments.rs`, `times.rs`, `output.rs` | | command line definitions; typed times; output helpers |
 //! | `streams.rs` | | backups on standard input and output |
 
@@ -36,11 +39,15 @@ mod forget;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod manual;
+mod newest_source;
 mod output;
 pub(crate) mod proxy;
+mod rehearsal;
 mod restore;
+mod scratch;
 mod source;
 mod streams;
+mod survivor;
 mod timeline;
 mod times;
 
@@ -82,6 +89,7 @@ fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {
         Tool::Export(arguments) => export::run(arguments, &mut output),
         Tool::Timeline(arguments) => timeline::run(arguments, &mut output),
         Tool::Forget { dir, peer } => forget::run(dir, peer, &mut output),
+        Tool::Restore(arguments) if arguments.rehearse => rehearsal::run(arguments, &mut output),
         Tool::Restore(arguments) => {
             all.remove(1);
             restore::run(arguments, all, &mut output)

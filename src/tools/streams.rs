@@ -88,8 +88,8 @@ impl BackupInput {
     }
 }
 
-/// Standard output or a named pipe, as the target of a backup.
-pub(super) struct BackupPipe(File);
+/// Standard output, a named pipe or an unnamed file, as the target of a backup.
+pub(super) struct BackupPipe(pub(super) File);
 
 impl BackupPipe {
     /// Returns `None` if `path` is neither standard output nor a named pipe.

@@ -6,7 +6,8 @@ use crate::backup::{Backup, Header, OpenedBackup, decode_opened};
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::archive::{
-    ARCHIVE_CHANGES, ARCHIVE_FORGET, ARCHIVE_REPORT, CHANGES_DIVERGED, CHANGES_GAP, CHANGES_OPEN, CHANGES_OTHER_CLUSTER,
+    ARCHIVE_CHANGES, ARCHIVE_COPY, ARCHIVE_FORGET, ARCHIVE_REPORT, CHANGES_DIVERGED, CHANGES_GAP, CHANGES_OPEN,
+    CHANGES_OTHER_CLUSTER,
 };
 use crate::protocol::{Command, Status};
 use crate::transport::Request;
@@ -88,7 +89,13 @@ impl Client {
         self.repeatable(&[&[ARCHIVE_REPORT], &synced.cluster.to_le_bytes(), &numbers], |_, _: &[u8]| Ok(()))
     }
 
-    /// Makes the cluster forget this user's archivers, or all archivers if it is an admin. Returns their users.
+    /// Tells the cluster, for monitoring, that a copy of its archive in another site can restore a state of this `age`.
+    pub fn report_copy(&mut self, cluster: u128, age: Duration) -> Result<(), Error> {
+        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+        self.repeatable(&[&[ARCHIVE_COPY], &cluster.to_le_bytes(), &age_ms.to_le_bytes()], |_, _: &[u8]| Ok(()))
+    }
+
+    /// Makes the cluster forget this user's archivers and copy, or those of all if it is an admin. Returns their users.
     pub fn forget_archivers(&mut self) -> Result<Vec<String>, Error> {
         let decode = |_, names: &[u8]| Ok(String::from_utf8_lossy(names).lines().map(str::to_owned).collect());
         self.repeatable(&[&[ARCHIVE_FORGET]], decode)

@@ -530,7 +530,7 @@ pub(crate) struct SetArguments {
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
     /// The file to write, which must not exist; - for standard output; with --keep or --follow, a directory
-    #[arg(required_unless_present_any = ["record", "forget"])]
+    #[arg(required_unless_present_any = ["record", "record_copy", "forget"])]
     pub(crate) file: Option<PathBuf>,
     /// Replace the file if it exists
     #[arg(long)]
@@ -542,6 +542,9 @@ pub(crate) struct BackupArguments {
     /// does that itself
     #[arg(long, conflicts_with_all = ["file", "force", "keep"])]
     pub(crate) record: bool,
+    /// Make no backup; tell the cluster's monitoring that the archive has been copied away, up to this change file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "force", "keep", "record", "follow", "forget"])]
+    pub(crate) record_copy: Option<PathBuf>,
     /// Keep the directory FILE within a second of the cluster, until interrupted
     #[arg(long, conflicts_with_all = ["force", "keep", "record"])]
     pub(crate) follow: bool,
@@ -554,8 +557,8 @@ pub(crate) struct BackupArguments {
     /// With --follow: how often a full backup is added
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1d", requires = "follow")]
     pub(crate) base_every: Duration,
-    /// Make no backup; release the log that the nodes keep for this user's --follow, which is gone for good. An admin
-    /// releases that of all users
+    /// Make no backup; release the log that the nodes keep for this user's --follow, which is gone for good, and
+    /// forget its copy. An admin does that for all users
     #[arg(long, conflicts_with_all = ["file", "force", "keep", "record", "follow"])]
     pub(crate) forget: bool,
 }

@@ -175,6 +175,9 @@ fn execute(
         }
         Command::Backup(options) if options.follow => archiver::follow(client, options),
         Command::Backup(options) if options.forget => archiver::forget(client, output),
+        Command::Backup(args::BackupArguments { record_copy: Some(file), .. }) => {
+            archiver::record_copy(client, output, file)
+        }
         Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
         Command::Export(options) => transfer::export(&arguments.cluster, client, output, options),
         Command::Import(options) => transfer::import(&arguments.cluster, client, output, options),

@@ -10,6 +10,7 @@ use apexkv_client::text::escape;
 use apexkv_client::{Client, Error, FailedAttempt, Failure};
 use clap::Args;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -140,6 +141,24 @@ fn print_object(output: &mut Output, endpoint: &str, status: &Result<Value, Erro
 }
 
 fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliError> {
+    let clusters: BTreeSet<&str> = nodes.iter().filter_map(cluster_of).collect();
+    let Some(first) = clusters.first().filter(|_| clusters.len() > 1) else { return print_cluster(output, nodes) };
+    let warning =
+        format!("these nodes belong to {} different clusters, so clients may write to either", clusters.len());
+    output.styled_line(AnsiColor::Red.on_default(), &warning)?;
+    for cluster in &clusters {
+        let is_member = |node: &&EndpointStatus| cluster_of(node).unwrap_or(first) == *cluster;
+        output.line(&format!("\ncluster {}:", escape(cluster.as_bytes())))?;
+        print_cluster(output, &Vec::from_iter(nodes.iter().filter(is_member).cloned()))?;
+    }
+    Ok(())
+}
+
+fn cluster_of((_, status): &EndpointStatus) -> Option<&str> {
+    status.as_ref().ok()?["cluster_id"].as_str()
+}
+
+fn print_cluster(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliError> {
     for row in table(nodes, output.columns()) {
         let style = match row.role {
             Some("leader") => Style::new().bold(),
@@ -162,6 +181,9 @@ fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliE
     }
     if let Some(read_leases) = informed.and_then(describe_read_leases) {
         output.line(&read_leases)?;
+    }
+    if let Some(faster_voter) = informed.and_then(describe_faster_voter) {
+        output.line(&faster_voter)?;
     }
     if informed.is_some_and(|node| node["read_only"] == true) {
         let text = "the cluster is read-only; `apexkv-client move unfence` lets it take writes again";
@@ -212,6 +234,16 @@ fn describe_backup<'a>(nodes: impl Iterator<Item = &'a Value>) -> Option<String>
         (node["backup"]["is_current"] == true, node["applied_index"].as_u64(), node["role"] == "leader")
     })?;
     Some(escape(newest["backup"]["text"].as_str()?.as_bytes()))
+}
+
+fn describe_faster_voter(leader: &Value) -> Option<String> {
+    let faster = &leader["faster_voter"];
+    let id = escape(faster["id"].as_str()?.as_bytes());
+    Some(format!(
+        "{id} is {} ms from a majority, and the leader {} ms; for faster writes: apexkv-client transfer {id}",
+        faster["round_trip_ms"].as_u64()?,
+        faster["leader_round_trip_ms"].as_u64()?
+    ))
 }
 
 /// Describes the read leases in a node's STATUS. Returns `None` if they are off.

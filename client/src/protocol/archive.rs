@@ -1,4 +1,4 @@
-//! Continuous backups: the actions 6 to 8 of [`Command::Backup`](super::Command::Backup). Only the leader serves them,
+//! Continuous backups: the actions 6 to 9 of [`Command::Backup`](super::Command::Backup). Only the leader serves them,
 //! from feature level 2 on. Releases before 0.3.0 return `BAD_REQUEST`.
 //!
 //! | value | effect | payload of `OK` |
@@ -6,6 +6,7 @@
 //! | `6`, cluster id u128, term u64, index u64 | opens the changes after this entry | an outcome u8, and its fields |
 //! | `7`, cluster id u128, index u64, age u64 (ms; all ones: unchanged), gaps u64, archive id u64 | records what an archive has synced | |
 //! | `8` | removes this user's records; for an admin, those of all users | the names of the users, one per line |
+//! | `9`, cluster id u128, age u64 (ms) | records how recent the copy in another site is; from 0.6.0 on | |
 //!
 //! [`CHANGES_OPEN`] is followed by the 48 bytes of an opened backup, whose term and index are those of the last entry,
 //! and by the leader time u64, the feature level u32, 1 if no later entry is applied (u8), and the state hashes before
@@ -21,6 +22,8 @@ pub const ARCHIVE_CHANGES: u8 = 6;
 pub const ARCHIVE_REPORT: u8 = 7;
 /// First byte of a BACKUP's value: forget archivers.
 pub const ARCHIVE_FORGET: u8 = 8;
+/// First byte of a BACKUP's value: record the age of the copy of an archive.
+pub const ARCHIVE_COPY: u8 = 9;
 
 /// The changes are open.
 pub const CHANGES_OPEN: u8 = 0;

@@ -53,6 +53,8 @@ const PAUSED_TTLS_TIME: Duration = Duration::from_secs(900);
 const HOLDUP_END_TIME: Duration = Duration::from_secs(1);
 /// As in the alert `ApexKVArchiveLags`.
 const ARCHIVE_LAG_MAX: Duration = Duration::from_secs(120);
+/// As in the alert `ApexKVArchiveCopyOld`.
+const COPY_AGE_MAX: Duration = Duration::from_secs(600);
 
 /// The numbers are the values of the metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,6 +136,15 @@ pub(super) fn startup(node: &Observed<'_>) -> Diagnosis {
     }
     let progress = notify::latest();
     (!progress.is_empty()).then_some((Warning, progress))
+}
+
+pub(super) fn two_clusters(node: &Observed<'_>) -> Diagnosis {
+    Some((Critical, node.member?.peers.succession().describe_conflict()?))
+}
+
+/// Such a node lacks a leader on purpose.
+fn waits_for_other_cluster(node: &Observed<'_>) -> bool {
+    node.member.is_some_and(|member| member.peers.succession().waits())
 }
 
 pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
@@ -226,7 +237,10 @@ pub(super) fn rate_expiry(expiry: Expiry, now: SystemTime) -> Diagnosis {
 }
 
 pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
-    if node.position.leader.is_some() || node.trends.leaderless_seconds < CONNECT_SECONDS {
+    if node.position.leader.is_some()
+        || node.trends.leaderless_seconds < CONNECT_SECONDS
+        || waits_for_other_cluster(node)
+    {
         return None;
     }
     let peers = node.member?.peers;
@@ -235,6 +249,9 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
+    if waits_for_other_cluster(node) {
+        return None;
+    }
     let needs_snapshot = node.position.floor.term > 0 || snapshot_shortage(node).is_some();
     // Such a node learns of no commits even under a good leader.
     let takes_no_entries = node.position.no_room.is_some() || node.fork.is_some() || needs_snapshot;
@@ -259,7 +276,7 @@ pub(super) fn read_only(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn link(node: &Observed<'_>) -> Diagnosis {
-    if node.trends.missing_link_seconds < RESTART_SECONDS || majority(node).is_some() {
+    if node.trends.missing_link_seconds < RESTART_SECONDS || majority(node).is_some() || waits_for_other_cluster(node) {
         return None;
     }
     let peers = node.member?.peers;
@@ -520,12 +537,17 @@ pub(super) fn elections(node: &Observed<'_>) -> Diagnosis {
     node.trends.leader_changes.are_frequent().then(|| (Notice, text.to_owned()))
 }
 
-/// No request fails because of an archive, so this is only a notice.
+/// No request fails because of an archive, so its lag is only a notice. Nothing else watches the copy.
 pub(super) fn archive(node: &Observed<'_>) -> Diagnosis {
-    let ArchiveHealth { lag, has_gap } = node.trends.archives;
+    let ArchiveHealth { lag, has_gap, copy_age } = node.trends.archives;
     if lag > ARCHIVE_LAG_MAX {
         let remedy = "Read the archiver's log. If the archiver is gone for good, run `apexkv-client backup --forget`.";
         return Some((Notice, format!("The continuous backup is {} behind. {remedy}", HumanDuration(lag))));
+    }
+    if copy_age > COPY_AGE_MAX {
+        let remedy = "Read the log of apexkv-offsite.service. If the copy is gone for good, run `apexkv-client backup \
+                      --forget`.";
+        return Some((Warning, format!("The copy of the archive is {} old. {remedy}", HumanDuration(copy_age))));
     }
     let text = "The continuous backup has a gap. See `apexkv timeline`, and raise --history-disk-bytes.";
     has_gap.then(|| (Notice, text.to_owned()))

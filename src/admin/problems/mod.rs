@@ -28,6 +28,7 @@ pub(super) struct Problem {
 type ProblemCheck = fn(&Observed<'_>) -> Diagnosis;
 
 const STARTUP: &str = "startup";
+const TWO_CLUSTERS: &str = "two_clusters";
 const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
 const CORRUPTION: &str = "corruption";
@@ -42,9 +43,10 @@ const LINK: &str = "link";
 const BEHIND: &str = "behind";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
-const CHECKS: [(&str, ProblemCheck); 26] = [
+const CHECKS: [(&str, ProblemCheck); 27] = [
     (CORRUPTION, checks::corruption),
     (STARTUP, checks::startup),
+    (TWO_CLUSTERS, checks::two_clusters),
     (DISK, checks::disk),
     (DIVERGENCE, checks::divergence),
     (DISK_STALL, checks::disk_stall),

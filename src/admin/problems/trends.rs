@@ -4,7 +4,7 @@ use crate::admin::margin::Impairment;
 use crate::replica::hold::Obstacle;
 use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
-use crate::service::cluster::archivers::ArchivePosition;
+use crate::service::cluster::archivers::{ArchiveCopy, ArchivePosition};
 use std::time::Duration;
 
 /// A failover fails requests once. Failures in this many of the last 16 seconds have a lasting cause.
@@ -118,14 +118,21 @@ impl Trends {
 pub(in crate::admin) struct ArchiveHealth {
     pub(super) lag: Duration,
     pub(super) has_gap: bool,
+    /// Zero if no copy is recorded.
+    pub(super) copy_age: Duration,
 }
 
 impl ArchiveHealth {
-    pub(in crate::admin) fn of(archives: &[(String, ArchivePosition)], unix_time: Duration) -> ArchiveHealth {
+    pub(in crate::admin) fn of(
+        archives: &[(String, ArchivePosition)],
+        copy: Option<ArchiveCopy>,
+        unix_time: Duration,
+    ) -> ArchiveHealth {
         let oldest = archives.iter().map(|(_, archive)| Duration::from_millis(archive.unix_ms)).min();
         ArchiveHealth {
             lag: unix_time.saturating_sub(oldest.unwrap_or(unix_time)),
             has_gap: archives.iter().any(|(_, archive)| archive.gaps > 0),
+            copy_age: unix_time.saturating_sub(copy.map_or(unix_time, |copy| Duration::from_millis(copy.unix_ms))),
         }
     }
 }

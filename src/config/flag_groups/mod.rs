@@ -6,6 +6,7 @@ mod containers;
 mod drain;
 pub(crate) mod etcd;
 mod limits;
+mod recovery;
 pub(crate) mod redis;
 
 use crate::config::flag_groups::etcd::{EtcdAddresses, EtcdFlags};
@@ -27,6 +28,8 @@ pub(crate) struct FlagGroups {
     pub(crate) drain: drain::DrainFlags,
     #[command(flatten)]
     pub(crate) containers: containers::ContainerFlags,
+    #[command(flatten)]
+    pub(crate) recovery: recovery::RecoveryFlags,
 }
 
 impl FlagGroups {

@@ -141,7 +141,8 @@ fn an_unknown_peer_at_the_address_of_a_former_member_cannot_remove_a_node() {
             RejectionCause::Removed(entry(20), prove(ProofPurpose::Removal(entry(20)), secret, &hello)),
         );
         let mut removed = None;
-        let answer = introduce(&stream, &hello, &sites[1].id, mark.as_ref(), DEADLINE, |entry| removed = Some(entry));
+        let answer =
+            introduce(&stream, &hello, &sites[1].id, mark.as_ref(), DEADLINE, |entry| removed = Some(entry), |_| ());
         assert!(answer.is_err() && removed == mark.map(|_| entry(20)), "{mark:?}: {removed:?}");
     }
 }

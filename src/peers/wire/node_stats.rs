@@ -31,11 +31,13 @@
 //! | 14 | the size of the index at which the sender would have only the reserve of its memory left, in 8 bytes; absent up to 0.4.0 |
 //! | 15 | the sender's log: committed, durable and offered index (8 bytes each; 0 for no offer). During a transfer also its sender (4), last index (8), milliseconds of work (8), and whether it is connected (1) and has all records (1). Absent up to 0.4.0 |
 //! | 16 | the sender's disk space: the applied index, and then room, slack, exit, floor and tombstones as signed numbers (8 bytes each), and whether it cleans (1). Absent up to 0.5.0 |
+//! | 17 | the sender's round trip to a majority in ms (4; all ones if it is unknown). Then the term (8) and the voter (4) of an admin's last transfer there, or zeros. Absent up to 0.5.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::handshake::{get_list, put_item};
 use crate::raft::NodeId;
+use crate::replica::placement::PlacementReport;
 use crate::replica::retention::{LogReport, TransferReport};
 use crate::replica::room::{BYTES_MAX, SpaceReport};
 use crate::storage::files::fields::{Fields, Malformed, Put};
@@ -62,6 +64,7 @@ const CARRIED_MS: u16 = 11;
 const INDEX_STOP: u16 = 14;
 const LOG: u16 = 15;
 const SPACE: u16 = 16;
+const PLACEMENT: u16 = 17;
 /// No clock shows a later time, and sums of such times cannot overflow.
 const UNIX_MS_MAX: u64 = 1 << 48;
 
@@ -94,6 +97,7 @@ pub(crate) struct StatsExtras {
     pub(crate) log: Option<LogReport>,
     /// The node's count of its disk space.
     pub(crate) space: Option<SpaceReport>,
+    pub(crate) placement: Option<PlacementReport>,
 }
 
 /// What a node reports about itself.
@@ -236,6 +240,7 @@ impl NodeStats {
                 LINKS => extras.links = Some(decode_members(item.rest())),
                 LOG => extras.log = Some(decode_log(item.rest())?),
                 SPACE => extras.space = Some(decode_space(&mut item)?),
+                PLACEMENT => extras.placement = Some(decode_placement(&mut item)?),
                 _ => {}
             }
             Ok(())
@@ -286,6 +291,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(report) = extras.space {
             put_item(head, SPACE, &encode_space(report));
+        }
+        if let Some(report) = extras.placement {
+            put_item(head, PLACEMENT, &encode_placement(report));
         }
     };
     frame::write(out, head, |_| Ok(()))
@@ -345,6 +353,21 @@ fn decode_space(fields: &mut Fields<'_>) -> std::result::Result<SpaceReport, Mal
         tombstones: size(fields)?,
         is_cleaning: fields.flag()?,
     })
+}
+
+fn encode_placement(report: PlacementReport) -> Vec<u8> {
+    let (term, voter) = report.chosen.unwrap_or_default();
+    let mut bytes = Vec::new();
+    bytes.put_u32(report.round_trip_ms.unwrap_or(u32::MAX));
+    bytes.put_u64(term);
+    bytes.put_u32(voter.0);
+    bytes
+}
+
+fn decode_placement(fields: &mut Fields<'_>) -> std::result::Result<PlacementReport, Malformed> {
+    let round_trip_ms = Some(fields.u32()?).filter(|ms| *ms < u32::MAX);
+    let chosen = Some((fields.u64()?, NodeId(fields.u32()?))).filter(|(term, _)| *term > 0);
+    Ok(PlacementReport { round_trip_ms, chosen })
 }
 
 fn encode_members(members: &[NodeId]) -> Vec<u8> {

@@ -12,7 +12,8 @@ use crate::service::cluster::clock::unix_ms;
 use crate::service::fault::Fault;
 use crate::storage::compaction::backup::NoChanges;
 use apexkv_client::protocol::archive::{
-    ARCHIVE_CHANGES, ARCHIVE_FORGET, ARCHIVE_REPORT, CHANGES_DIVERGED, CHANGES_GAP, CHANGES_OPEN, CHANGES_OTHER_CLUSTER,
+    ARCHIVE_CHANGES, ARCHIVE_COPY, ARCHIVE_FORGET, ARCHIVE_REPORT, CHANGES_DIVERGED, CHANGES_GAP, CHANGES_OPEN,
+    CHANGES_OTHER_CLUSTER,
 };
 use byteorder::{ByteOrder, LE};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 pub(super) enum ArchiveRequest {
     Changes { cluster: u128, after: EntryId },
     Report(ArchivePosition),
+    Copy { cluster: u128, unix_ms: u64 },
     Forget,
 }
 
@@ -40,6 +42,9 @@ impl ArchiveRequest {
                 gaps: number(32),
                 id: number(40),
             }),
+            (ARCHIVE_COPY, 24) => {
+                ArchiveRequest::Copy { cluster: LE::read_u128(fields), unix_ms: unix_ms().saturating_sub(number(16)) }
+            }
             (ARCHIVE_FORGET, 0) => ArchiveRequest::Forget,
             _ => return None,
         })
@@ -65,6 +70,9 @@ impl ArchiveRequest {
                 Ok(open_changes(current, &node, after)?)
             }
             ArchiveRequest::Report(position) => archiver::report(request, position).map(|()| Vec::new()),
+            ArchiveRequest::Copy { cluster, unix_ms } => {
+                archiver::report_copy(request, cluster, unix_ms).map(|()| Vec::new())
+            }
             ArchiveRequest::Forget => Ok(archiver::forget(request)?.join("\n").into_bytes()),
         }
     }

@@ -195,7 +195,9 @@ fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let age = values.time.age().map(|age| u32::try_from(age).unwrap_or(u32::MAX));
     let index = values.store.applied();
     let refusal = |text| Fault::overload(format!("{text}; ask another node, or try again"));
-    let Some(age) = age else { return Err(refusal("this node has no data yet, or is forked").into()) };
+    let Some(age) = age else {
+        return Err(refusal("this node has no data yet, is forked, or waits for another cluster").into());
+    };
     if age > age_max || index < index_min {
         return Err(refusal("the data of this node is older than requested").into());
     }

@@ -2,6 +2,7 @@
 
 use crate::replica::Replica;
 use crate::replica::age::{LEADS, NO_STATE, UNKNOWN_AGE};
+use crate::replica::surroundings::Participation;
 
 impl<C: Clone> Replica<C> {
     /// Sets this machine's clock, in milliseconds since boot. The clock must keep running while the machine is
@@ -26,6 +27,9 @@ impl<C: Clone> Replica<C> {
         }
         // The state of a forked node is no earlier state of the cluster.
         if self.node.fork().is_some() {
+            return NO_STATE;
+        }
+        if self.surroundings.participation == Participation::Waits && !self.node.is_leader() {
             return NO_STATE;
         }
         if self.serving() > 0 {

@@ -136,7 +136,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Starts a handover. If no node takes over within an election timeout, this one remains the leader.
-    fn hand_over(&mut self, to: Option<NodeId>) {
+    pub(super) fn hand_over(&mut self, to: Option<NodeId>) {
         self.controller.handover_due = self.now + HANDOVER_PAUSE_MS;
         self.begin_handover(to);
     }
@@ -189,7 +189,7 @@ impl<C: Clone> Replica<C> {
 
     /// Checks whether a change may be proposed now. A new leader must wait, because at first all members seem live to
     /// it.
-    fn check_may_propose(&self) -> Result<(), ConfigChangeError> {
+    pub(super) fn check_may_propose(&self) -> Result<(), ConfigChangeError> {
         self.node.may_change()?;
         if self.is_handing_over() {
             return Err(ConfigChangeError::NotLeading);
@@ -231,6 +231,11 @@ impl<C: Clone> Replica<C> {
         }
         self.observe();
         let verdict = judge(&self.view(), command);
+        if let (MembershipCommand::Transfer(chosen), CommandVerdict::HandOver(..) | CommandVerdict::Done(_)) =
+            (command, &verdict)
+        {
+            self.note_chosen_leader(*chosen);
+        }
         match &verdict {
             CommandVerdict::Change(next, text) => {
                 let may_propose = self.drain_for(next, Some(command));

@@ -58,6 +58,7 @@ impl<C: Clone> Replica<C> {
     /// Starts a handover to `to`, or else to the best voter. A handover that is already in progress continues
     /// unchanged.
     pub(crate) fn begin_handover(&mut self, to: Option<NodeId>) {
+        self.handover.is_optional = false;
         if !self.admission_control {
             self.node.transfer(to);
         } else if self.node.is_leader() && !self.is_handing_over() {
@@ -100,6 +101,9 @@ impl<C: Clone> Replica<C> {
     /// Advances the handover when a phase has finished or timed out.
     pub(crate) fn tick_handover(&mut self) {
         match self.handover.phase {
+            HandoverPhase::Quiescing { until, .. } if self.handover.is_optional && self.now >= until => {
+                self.handover.phase = HandoverPhase::Idle
+            }
             HandoverPhase::Quiescing { until, .. }
                 if self.applier.has_large_pending() && self.now < until + LARGE_ENTRY_MS => {}
             HandoverPhase::Quiescing { to, until } if self.now >= until => self.begin_transfer(to, false),

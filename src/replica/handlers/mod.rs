@@ -17,6 +17,8 @@
 //! | `eviction.rs` | evicts cache entries, and holds writes meanwhile |
 //! | `apply.rs` | applying committed entries, and replying |
 //! | `handover.rs` | planned handovers, and shutdown |
+//! | `placement.rs` | handovers to a voter that is nearer to a majority |
+//! | `lineage.rs` | the source of a restored cluster; waiting for a related cluster |
 //! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
 //! | `lateness.rs` | timers and the election timeout on a busy machine |
 //! | `orphans.rs` | garbage collection of the elements of deleted collections |
@@ -41,11 +43,13 @@ mod handover;
 mod headroom;
 mod history;
 mod lateness;
+mod lineage;
 mod log_release;
 mod maintenance;
 mod orphans;
 mod own_room;
 mod peers;
+mod placement;
 mod preparing;
 mod read_lease;
 mod read_only;

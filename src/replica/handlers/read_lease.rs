@@ -27,7 +27,7 @@ impl<C: Clone> Replica<C> {
     /// prolongs promises.
     pub(crate) fn set_lease_clock(&mut self, now: u64) {
         self.read_leases.clock = now;
-        self.node.set_bound(self.read_leases.promise.binds_at(now));
+        self.node.set_bound(self.read_leases.promise.binds_at(now) || self.abstains_at(now));
     }
 
     /// Returns when the read lease ends, or 0 if there is none. The host publishes it after each flush, before it sends

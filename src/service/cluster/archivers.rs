@@ -4,7 +4,7 @@
 //! has another id, and so ignores the archivers of the old one.
 
 use crate::replica::surroundings::PublishedSurroundings;
-use crate::storage::files::reserved::ARCHIVERS;
+use crate::storage::files::reserved::{ARCHIVE_COPY, ARCHIVERS};
 use crate::storage::index::state::Located;
 use crate::storage::index::store::{Store, prefix_end};
 use byteorder::{ByteOrder, LE};
@@ -40,6 +40,30 @@ impl ArchivePosition {
         let index = index.min(INDEX_MAX);
         Some(ArchivePosition { cluster: LE::read_u128(value), index, unix_ms, gaps, id })
     }
+}
+
+/// How recent the copy of an archive in another site is. Unlike an [`ArchivePosition`], it keeps no log.
+#[derive(Clone, Debug)]
+pub(crate) struct ArchiveCopy {
+    pub(crate) cluster: u128,
+    /// The Unix time of the newest state that it can restore, by the leader's clock.
+    pub(crate) unix_ms: u64,
+    pub(crate) user: String,
+}
+
+impl ArchiveCopy {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        [&self.cluster.to_le_bytes()[..], &self.unix_ms.to_le_bytes(), self.user.as_bytes()].concat()
+    }
+}
+
+/// Returns the copy of this cluster, if one is recorded. A corrupt record counts as absent.
+pub(crate) fn copy(store: &Store, cluster: u128) -> Option<ArchiveCopy> {
+    let mut value = Vec::new();
+    store.read(ARCHIVE_COPY, &store.lookup(ARCHIVE_COPY)?, &mut value).ok()?;
+    let (numbers, user) = value.split_first_chunk::<24>()?;
+    let user = String::from_utf8_lossy(user).into_owned();
+    (LE::read_u128(numbers) == cluster).then(|| ArchiveCopy { cluster, unix_ms: LE::read_u64(&numbers[16..]), user })
 }
 
 pub(crate) fn key_of(id: u64, user: &str) -> Vec<u8> {

@@ -78,6 +78,12 @@ pub(crate) const WATCH_FLOOR: &[u8] = b"\xffapexkv\0\x09etcd-watch-floor";
 /// The prefix of the keys with the positions of archivers.
 pub(crate) const ARCHIVERS: &[u8] = b"\xffapexkv\0\x09archiver:";
 
+/// The key that says how recent the copy of an archive is; see `service/cluster/archivers.rs`.
+pub(crate) const ARCHIVE_COPY: &[u8] = b"\xffapexkv\0\x09archive-copy";
+
+/// The prefix of the keys that link a restored cluster to its source; see `lineage.rs`.
+pub(crate) const LINEAGE: &[u8] = b"\xffapexkv\0\x09ancestor:";
+
 /// The key whose value encrypts the tokens of the etcd API.
 pub(crate) const TOKEN_KEY: &[u8] = b"\xffapexkv\0\x09etcd-token-key";
 

@@ -3,7 +3,7 @@
 use super::dating::Dating;
 use super::files::{ArchivedRecord, ArchivedSeries, ChangeFile, describe};
 use crate::error::{Error, Result};
-use crate::storage::files::reserved::{ARCHIVERS, CLOCKS};
+use crate::storage::files::reserved::{ARCHIVE_COPY, ARCHIVERS, CLOCKS};
 use crate::tools::output::warn;
 use crate::tools::times::{Until, show};
 use apexkv_client::archive::Frame;
@@ -104,7 +104,7 @@ impl TimeSearch {
             return;
         }
         if let Some(bracket) = &mut self.open {
-            let is_data = |key: &[u8]| !key.starts_with(CLOCKS) && !key.starts_with(ARCHIVERS);
+            let is_data = |key: &[u8]| !key.starts_with(CLOCKS) && !key.starts_with(ARCHIVERS) && key != ARCHIVE_COPY;
             bracket.has_changes |= records.iter().any(|record| is_data(record.op.key()));
             bracket.after = frame.is_caught_up.then_some(*frame);
         }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `resumable`, `connection` | the state of one connection; its thread |
 //! | `view`, `status_links` | who leads; the threads that find out |
+//! | `choice` | which cluster the proxy takes |
 //! | `reach`, `leader_check` | whether new connections reach the nodes; the thread that dials the leader |
 //! | `listeners` | the listening sockets, which outlast a restart |
 //! | `link`, `byte_queue` | sockets to nodes; buffers |
@@ -12,6 +13,7 @@
 
 mod admin;
 mod byte_queue;
+mod choice;
 mod connection;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
@@ -78,7 +80,8 @@ pub(super) struct ProxyArguments {
     /// Allow a --listen that other machines can reach. Anyone on that network can intercept secrets
     #[arg(long)]
     insecure: bool,
-    /// Limit on the buffers of all connections. Above it, the largest connection is closed
+    /// Limit on the buffers of all connections. In a small container, the limit is lower. Above it, the largest connections
+    /// are closed
     #[arg(long, value_name = "SIZE", value_parser = input::binary_size, default_value = "256MiB")]
     memory: u64,
     /// How long to serve after SIGTERM, so that applications can stop first. Closing the rest takes under 5s more

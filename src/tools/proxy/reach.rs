@@ -1,6 +1,7 @@
 //! Which nodes a proxy can open new connections to. An open status link proves nothing about that: the CA, a
 //! certificate or a firewall may have changed since.
 
+use super::choice::Choice;
 use super::view::Route;
 use crate::raft::NodeId;
 use parking_lot::{Condvar, Mutex};
@@ -21,6 +22,9 @@ pub(super) struct Reach {
     pub(super) linked_members: Mutex<BTreeSet<NodeId>>,
     /// The endpoints whose last check has failed.
     pub(super) failed_endpoints: Mutex<BTreeSet<String>>,
+    pub(super) choice: Mutex<Choice>,
+    /// Set while the proxy refuses to choose between two clusters.
+    pub(super) conflict: Mutex<Option<String>>,
     /// Set if the last check of the leader has failed.
     pub(super) failure: Mutex<Option<Failure>>,
     is_in_doubt: Mutex<bool>,

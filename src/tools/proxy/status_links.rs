@@ -1,10 +1,11 @@
 //! The threads that follow the nodes' reports. All members report, so a frozen leader is left as soon as its successor
 //! serves.
 
+use super::choice::{Answer, Choice, Decision};
 use super::link::{Backoff, Link, sleep};
 use super::shared::Proxy;
 use super::view::{ClusterView, NodeAddress, SILENCE_MAX};
-use crate::connection::attachment::frames::{FrameKind, HEADER_BYTES, OPENING, Report, read_frame};
+use crate::connection::attachment::frames::{FrameKind, HEADER_BYTES, OPENING, Report, Service, read_frame};
 use crate::net::sockets::describe;
 use crate::raft::NodeId;
 use crate::runtime::notices::Notices;
@@ -26,6 +27,7 @@ const ENDPOINT_DIALS: usize = 8;
 const SEEK_INTERVAL: Duration = Duration::from_secs(10);
 /// A member that restarts is back sooner.
 const WARNING_DELAY: Duration = Duration::from_secs(10);
+const OTHER_CLUSTER: &str = "this node belongs to another cluster; one proxy serves one cluster";
 
 /// Asks an endpoint for the members whenever no leader is known. Never returns.
 pub(super) fn follow_endpoint(proxy: &Proxy, endpoint: &str) {
@@ -34,7 +36,7 @@ pub(super) fn follow_endpoint(proxy: &Proxy, endpoint: &str) {
     loop {
         if proxy.look(ClusterView::is_searching) || Instant::now() >= check_at {
             check_at = Instant::now() + CHECK_INTERVAL;
-            if let Err(error) = follow(proxy, endpoint, None) {
+            if let Err(error) = ask_endpoint(proxy, endpoint) {
                 proxy.reach.failed_endpoints.lock().insert(endpoint.to_owned());
                 if notices.changed(endpoint, &describe(&error)) {
                     log::warn!(target: "proxy_endpoint", "{endpoint}: {}", describe(&error));
@@ -47,6 +49,66 @@ pub(super) fn follow_endpoint(proxy: &Proxy, endpoint: &str) {
     }
 }
 
+fn ask_endpoint(proxy: &Proxy, endpoint: &str) -> io::Result<()> {
+    let asked = ask(proxy, endpoint);
+    if let Ok((_, address, None)) = &asked {
+        proxy.update(|view| view.learn_of_old_node(address, Instant::now()));
+    }
+    let answer = asked.as_ref().ok().and_then(|(_, address, report)| Some((address, report.as_ref()?)));
+    let is_own = |report: &Report| proxy.look(|view| view.route.cluster == Some(report.cluster));
+    if let Some((address, report)) = answer {
+        proxy.update(|view| view.learn(report, address, false, Instant::now()));
+    }
+    if proxy.look(ClusterView::is_choosing) {
+        choose_cluster(proxy, endpoint, answer);
+        return asked.map(drop);
+    }
+    *proxy.reach.choice.lock() = Choice::default();
+    *proxy.reach.conflict.lock() = None;
+    if answer.is_some_and(|(_, report)| !is_own(report)) {
+        return Err(invalid(OTHER_CLUSTER));
+    }
+    asked.map(drop)
+}
+
+/// Takes an endpoint's answer, and then a cluster, if the answers so far allow that.
+fn choose_cluster(proxy: &Proxy, endpoint: &str, answer: Option<(&NodeAddress, &Report)>) {
+    let answer = answer.map(|(address, report)| {
+        let has_rival = proxy.reach.choice.lock().knows_other_than(report.cluster);
+        let has_leader = has_rival.then(|| has_leader(proxy, report));
+        Answer { report: report.clone(), address: address.clone(), has_leader }
+    });
+    let mut choice = proxy.reach.choice.lock();
+    choice.record(endpoint, answer, Instant::now());
+    let mut conflict = None;
+    match choice.decide(&proxy.settings.endpoints, Instant::now()) {
+        Decision::Wait => {}
+        Decision::Take(Answer { report, address, .. }) => {
+            *choice = Choice::default();
+            proxy.update(|view| view.learn(&report, &address, true, Instant::now()));
+        }
+        Decision::Refuse(one, other) => {
+            conflict = Some(format!(
+                "two clusters serve at the endpoints, {one:032x} and {other:032x}; stop one, or take its nodes out of \
+                 --endpoints"
+            ));
+            proxy.update(ClusterView::begin_outage);
+        }
+    }
+    let before = std::mem::replace(&mut *proxy.reach.conflict.lock(), conflict.clone());
+    if let Some(conflict) = conflict.filter(|_| before.is_none()) {
+        log::error!(target: "proxy_route", "{conflict}");
+    }
+}
+
+/// Whether the node of this report, or another member of its cluster, serves.
+fn has_leader(proxy: &Proxy, report: &Report) -> bool {
+    let serves = |other: &Report| other.cluster == report.cluster && other.service != Service::None;
+    let mut others = report.members.iter().filter(|(node, address)| *node != report.node && !address.is_empty());
+    serves(report)
+        || others.any(|(_, address)| matches!(ask(proxy, address), Ok((_, _, Some(other))) if serves(&other)))
+}
+
 /// Keeps a status link to a node for as long as that node is a member.
 pub(super) fn follow_member(proxy: &Proxy, member: NodeId) {
     let mut backoff = Backoff::default();
@@ -56,7 +118,7 @@ pub(super) fn follow_member(proxy: &Proxy, member: NodeId) {
     while let Some(own_address) = proxy.look(|view| view.members.get(&member).cloned()) {
         let mut follow_at = |name: &str| {
             let began = Instant::now();
-            let followed = follow(proxy, name, Some(member));
+            let followed = follow(proxy, name, member);
             proxy.reach.linked_members.lock().remove(&member);
             let has_answered = matches!(followed, Ok(true));
             if has_answered {
@@ -92,25 +154,31 @@ pub(super) fn follow_member(proxy: &Proxy, member: NodeId) {
     }
 }
 
-/// Takes one report from the node at `name`. If that is the `wanted` member, takes all its reports, and returns true.
-fn follow(proxy: &Proxy, name: &str, wanted: Option<NodeId>) -> io::Result<bool> {
-    let by_endpoint = proxy.settings.endpoints.iter().any(|endpoint| endpoint == name);
+/// Opens a status link, and returns its first report. A release that has no status links gives none.
+fn ask(proxy: &Proxy, name: &str) -> io::Result<(Link, NodeAddress, Option<Report>)> {
     let (mut link, address) = dial(proxy, name)?;
     link.unsent.tail().extend_from_slice(OPENING);
     FrameKind::StatusRequest.put(&[], link.unsent.tail());
-    let Some(first) = next_report(&mut link)? else {
-        if by_endpoint {
+    let report = next_report(&mut link)?;
+    Ok((link, address, report))
+}
+
+/// Takes one report from the node at `name`. If that is the `wanted` member, takes all its reports, and returns true.
+fn follow(proxy: &Proxy, name: &str, wanted: NodeId) -> io::Result<bool> {
+    let (mut link, address, first) = ask(proxy, name)?;
+    let Some(first) = first else {
+        if proxy.settings.endpoints.iter().any(|endpoint| endpoint == name) {
             proxy.update(|view| view.learn_of_old_node(&address, Instant::now()));
         }
         return Ok(false);
     };
-    let learn = |report: &Report| proxy.update(|view| view.learn(report, &address, by_endpoint, Instant::now()));
+    let learn = |report: &Report| proxy.update(|view| view.learn(report, &address, false, Instant::now()));
     let is_in_cluster = || proxy.look(|view| view.route.cluster == Some(first.cluster));
     learn(&first);
     if !is_in_cluster() {
-        return Err(invalid("this node belongs to another cluster; one proxy serves one cluster"));
+        return Err(invalid(OTHER_CLUSTER));
     }
-    if wanted != Some(first.node) {
+    if wanted != first.node {
         return Ok(false);
     }
     proxy.reach.linked_members.lock().insert(first.node);

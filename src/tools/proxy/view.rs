@@ -115,17 +115,21 @@ impl ClusterView {
         !matches!(self.route.target, Target::Leader(_)) || self.latest_term > self.route.term
     }
 
+    /// Whether the proxy may take another cluster.
+    pub(crate) fn is_choosing(&self) -> bool {
+        self.route.cluster.is_none() || self.route.target == Target::Outage
+    }
+
     /// False if the leader's process has outlived `term`, as after a handover, a pause or a partition.
     pub(crate) fn may_have_crashed(&self, term: u64) -> bool {
         self.suspects.contains_key(&term)
     }
 
-    /// Takes a report. Only a node that was reached `by_endpoint` may name the cluster: the address of a former member
-    /// may belong to anyone by now.
-    pub(crate) fn learn(&mut self, report: &Report, address: &NodeAddress, by_endpoint: bool, now: Instant) {
+    /// Takes a report. Only a report that `is_chosen` among those of the endpoints may name the cluster: the address of a
+    /// former member may belong to anyone by now.
+    pub(crate) fn learn(&mut self, report: &Report, address: &NodeAddress, is_chosen: bool, now: Instant) {
         if self.route.cluster != Some(report.cluster) {
-            let may_switch = self.route.cluster.is_none() || self.route.target == Target::Outage;
-            if !may_switch || !by_endpoint {
+            if !self.is_choosing() || !is_chosen {
                 return;
             }
             self.route.cluster = Some(report.cluster);
@@ -212,6 +216,13 @@ impl ClusterView {
             // The proxy itself may have been paused, and must first listen again.
             self.target_seen = now - SILENCE_MAX;
         } else if self.route.target == Target::Unknown && now >= self.target_seen + patience {
+            self.begin_outage();
+        }
+    }
+
+    /// Refuses connections until a leader is known.
+    pub(crate) fn begin_outage(&mut self) {
+        if self.route.target == Target::Unknown {
             self.route = Route { target: Target::Outage, term: 0, outages: self.route.outages + 1, ..self.route };
             self.progress = Arc::default();
             self.suspects.clear();

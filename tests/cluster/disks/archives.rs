@@ -16,13 +16,13 @@ use std::process::{Child, Command};
 use std::time::{Duration, SystemTime};
 
 /// Dropping it kills it.
-struct Archiver {
+pub(super) struct Archiver {
     child: Child,
     dir: PathBuf,
 }
 
 impl Archiver {
-    fn start(cluster: &Cluster, flags: &[&str]) -> Archiver {
+    pub(super) fn start(cluster: &Cluster, flags: &[&str]) -> Archiver {
         let dir = cluster.scratch().join("archive");
         let log = File::create(dir.with_extension("log")).expect("the scratch directory is writable");
         let command = client(cluster, &[&["backup", "--follow", "archive", "--file-every", "500ms"], flags].concat());
@@ -40,7 +40,7 @@ impl Archiver {
     }
 
     /// Waits until it can restore a write that is made now. Returns its revision, and the timeline of its cluster.
-    fn catch_up(&self, cluster: &Cluster) -> (u64, Value) {
+    pub(super) fn catch_up(&self, cluster: &Cluster) -> (u64, Value) {
         let revision = cluster.client(TIMEOUT).set(b"mark", b"").expect("the cluster serves");
         wait_for("the archiver", TIMEOUT, || {
             let timeline: Value = tool(&["timeline", "-o", "json"], &self.dir).out.lines().last()?.parse().ok()?;
@@ -65,7 +65,7 @@ fn apexkv(cluster: &Cluster, arguments: &[&str]) -> ToolResult {
     run(Command::new(env!("CARGO_BIN_EXE_apexkv")).current_dir(cluster.scratch()).args(arguments))
 }
 
-fn restore(cluster: &Cluster, node: &Node, arguments: &[&str]) -> ToolResult {
+pub(super) fn restore(cluster: &Cluster, node: &Node, arguments: &[&str]) -> ToolResult {
     let mut command = Command::new(&node.binary);
     output_of(command.env_clear().current_dir(cluster.scratch()).arg("restore").args(arguments).args(node.arguments()))
 }
@@ -81,7 +81,7 @@ fn live_keys(cluster: &Cluster) -> Vec<Value> {
     key_lines(&expect(output_of(&mut client(cluster, &["export"])), 0, "exported"))
 }
 
-fn in_minutes(minutes: u64) -> String {
+pub(super) fn in_minutes(minutes: u64) -> String {
     humantime::format_rfc3339_millis(SystemTime::now() + Duration::from_secs(60 * minutes)).to_string()
 }
 

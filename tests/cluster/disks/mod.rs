@@ -9,6 +9,7 @@
 //! | `snapshots` | followers that need entries that are no longer in the log |
 //! | `backups` | backups of a cluster under load, and clusters restored from them |
 //! | `archives` | continuous backups, restores to a point in time, and undoing an accident |
+//! | `sources` | restores from several sources, rehearsals, and the record of a copy |
 //! | `pipelines` | backups on standard input and output, and their verification |
 //! | `migration` | data directories and backups from commit 5e1ee27 |
 //! | `releases` | data directories, backups and archives from 0.2.0 on |
@@ -25,4 +26,5 @@ mod pipelines;
 mod releases;
 mod repair;
 mod snapshots;
+mod sources;
 pub(crate) mod unpacked;

@@ -35,20 +35,33 @@ impl ProxyProcess {
         endpoint: &str,
         adjust: impl FnOnce(&mut Command) -> &mut Command,
     ) -> ProxyProcess {
+        let proxy = ProxyProcess::spawn_program(program, cluster, endpoint, adjust);
+        wait_until("the proxy is ready", || proxy.passes("/readyz"));
+        proxy
+    }
+
+    /// Like [`ProxyProcess::start`], without waiting.
+    pub(crate) fn spawn(
+        cluster: &Cluster,
+        endpoint: &str,
+        adjust: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> ProxyProcess {
+        ProxyProcess::spawn_program(Path::new(env!("CARGO_BIN_EXE_apexkv")), cluster, endpoint, adjust)
+    }
+
+    fn spawn_program(
+        program: &Path,
+        cluster: &Cluster,
+        endpoint: &str,
+        adjust: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> ProxyProcess {
         let [address, admin] = [0, 1000].map(|offset| format!("127.0.0.1:{}", cluster.spare_port(0) + offset));
         let log = cluster.scratch().join("proxy.stderr");
         let mut command = Command::new(program);
         command.env_clear().envs(injected_bug());
         command.args(["proxy", "--endpoints", endpoint, "--listen", &address, "--listen-admin", &admin]);
         command.stderr(File::create(&log).expect("the scratch directory is writable"));
-        let proxy = ProxyProcess {
-            address,
-            child: adjust(&mut command).spawn().expect("the binary can be started"),
-            admin,
-            log,
-        };
-        wait_until("the proxy is ready", || proxy.passes("/readyz"));
-        proxy
+        ProxyProcess { address, child: adjust(&mut command).spawn().expect("the binary can be started"), admin, log }
     }
 
     pub(crate) fn redis(&self) -> Redis {

@@ -2,6 +2,7 @@
 //! unless an admin adds it, but nodes with such certificates still work.
 
 use super::changes::{lose_disk, members, number_of, order, wait_replaced};
+use super::successors::{lose_site_and_recover, start_with_key, wait_problem};
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use apexkv::net::sockets::Timing;
@@ -308,4 +309,18 @@ fn a_node_with_an_expired_ca_serves_and_warns() {
     let status = node.wait_status("warns", |status| status.text("trouble").contains("its CA has expired"));
     assert_eq!(status.0["problems"][0]["severity"], "warning");
     assert_eq!(status.0["counters"]["certificate_end"], 946_684_800);
+}
+
+#[test]
+fn a_successor_without_its_uri_stops_no_cluster_and_is_only_reported() {
+    let mut cluster = Cluster::new(3);
+    let company = Company::new(&cluster);
+    cluster.nodes.iter_mut().for_each(|node| company.certify(node, false));
+    start_with_key(&mut cluster);
+    lose_site_and_recover(&mut cluster);
+    cluster.nodes[..2].iter_mut().for_each(Node::start);
+    cluster.client_of(&[0, 1], TIMEOUT).set(b"old", b"").expect("the old cluster serves");
+    for node in &cluster.nodes {
+        wait_problem(node, "Another cluster serves");
+    }
 }

@@ -8,6 +8,7 @@
 //! | `founded_file` | no second cluster after all data is lost |
 //! | `impostors` | wiped, foreign, copied and rolled-back directories |
 //! | `levels` | the feature level of new, upgraded and restored clusters |
+//! | `successors` | an old cluster beside one that was restored from it |
 
 mod bootstrap;
 mod changes;
@@ -15,3 +16,4 @@ mod company_ca;
 mod founded_file;
 mod impostors;
 mod levels;
+mod successors;

@@ -219,6 +219,28 @@ tests:
         eval_time: 10m30s
         exp_samples: [{ labels: '{alertname="ApexKVLongCommand",cluster="b",instance="n1",cause="long_command"}', value: 1 }]
 
+  - name: a second cluster fires its own alert at once, and no other later
+    interval: 30s
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="two_clusters"}', values: 0x19 3x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m30s
+        exp_samples: &two_clusters [{ labels: '{alertname="ApexKVTwoClusters",cluster="b",instance="n1",cause="two_clusters"}', value: 1 }]
+      - { expr: *firing, eval_time: 18m, exp_samples: *two_clusters }
+
+  - name: the copy of the archive stops after five minutes
+    interval: 30s
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_archive_copy_timestamp_seconds{cluster="b",instance="n1"}', values: 0+30x10 300x30 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 14m, exp_samples: [] }
+      - { expr: *firing, eval_time: 17m, exp_samples: [{ labels: '{alertname="ApexKVArchiveCopyOld",cluster="b"}', value: 1 }] }
+
   - name: etcd writes fail among many reads, or are denied; a compacted revision is no failure
     interval: 1m
     input_series:

@@ -4,13 +4,15 @@ import re
 
 from recipe_machine import GOOD, NEWER, Machine, contents, expect, expect_unchanged, recipe, recipe_line, unit_command, wipe
 
+COPY = "ARCHIVE_DIR=$PWD/srv/archive " + unit_command("apexkv-offsite.service")
+
 
 def archive_and_copy(machine: Machine, rounds: int) -> None:
     """Adds a full backup every eight days."""
     for _ in range(rounds):
         machine.let_days_pass(8)
         machine.add_base()
-        machine.run(recipe("backup.md", "rclone copy"))
+        machine.run(COPY)
 
 
 def healthy_archive(machine: Machine) -> None:
@@ -21,6 +23,7 @@ def healthy_archive(machine: Machine) -> None:
     expect(len(contents(machine.folder / "remote", "*.backup")), 4, "remote full backups, of 0 to 24 days")
     expect(machine.keys("apexkv export remote/apexkv"), NEWER, "the remote copy")
     machine.run("apexkv check remote/apexkv")
+    expect(f"a restore works: {len(NEWER)} keys" in machine.run(recipe("backup.md", "apexkv-offsite rehearse")), True, "the rehearsal")
 
 
 def stopped_archiver(machine: Machine) -> None:
@@ -30,7 +33,7 @@ def stopped_archiver(machine: Machine) -> None:
     for state, cause in {**states, "missing": "rmdir /srv/archive"}.items():
         machine.run(cause)
         machine.let_days_pass(31)
-        machine.succeeds(recipe("backup.md", "rclone copy"))
+        machine.succeeds(COPY)
         expect_unchanged(remote, f"the archive is {state}")
 
 
@@ -71,7 +74,7 @@ def archiver_follows_stale_cluster(machine: Machine) -> None:
         machine.let_days_pass(8)
         machine.add_base()
         # The copy fails if both histories have a file with the same name.
-        machine.succeeds(recipe("backup.md", "rclone copy"))
+        machine.succeeds(COPY)
     expect(machine.keys("apexkv export remote/apexkv/*.diverged-*"), NEWER, "the history before the rollback")
 
 
@@ -157,16 +160,18 @@ def restore_cluster(machine: Machine) -> None:
     expect(machine.keys(), GOOD, "the restored keys")
 
 
-def back_up_survivor(machine: Machine) -> None:
-    script = recipe("backup.md", "apexkv backup /var")
+def restore_survivor(machine: Machine) -> None:
+    script = recipe("recovery.md", "data.old").replace("c.example:8001", machine.id).replace("/var/lib/apexkv-archive", "/srv/archive")
+    script = script.replace("systemctl start apexkv", "true")
+    machine.add_base()
+    machine.store(NEWER)
     machine.node.stop()
     machine.run(script)
-    machine.replace_cluster()
-    machine.node.stop()
-    expect(machine.succeeds(script), False, "success over an earlier backup")
-    expect(machine.keys("apexkv export a.backup"), GOOD, "the backup")
-    wipe(machine.data)
-    expect(machine.succeeds(f"rm a.backup\n{script}"), False, "success with an empty directory")
+    survivor = contents(machine.data.with_suffix(".old"))
+    expect(machine.succeeds(script), False, "success of a second run")
+    expect_unchanged(survivor, "the survivor's directory")
+    machine.start_node()
+    expect(machine.keys(), NEWER, "the restored keys")
 
 
 def replace_corrupt_file(machine: Machine) -> None:
@@ -192,5 +197,5 @@ def replace_corrupt_file(machine: Machine) -> None:
 PROGRAMS = {"rclone": "apt-get install rclone"}
 CASES = [
     healthy_archive, stopped_archiver, archive_starts_again, archiver_follows_empty_cluster, archiver_follows_stale_cluster,
-    backup_to_files, backup_to_pipe, export_and_import, undo_accident, restore_cluster, back_up_survivor, replace_corrupt_file,
+    backup_to_files, backup_to_pipe, export_and_import, undo_accident, restore_cluster, restore_survivor, replace_corrupt_file,
 ]

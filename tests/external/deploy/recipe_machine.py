@@ -71,8 +71,9 @@ class Machine:
 
     def command(self, script: str) -> list[object]:
         """Keeps the script's paths inside the folder, and the caller's logins and remotes away from the script."""
-        script = re.sub(r"(?<= )/(?=(srv|etc|var)/)", "./", script).replace("sudo -u apexkv ", "")
-        variables = [f"PATH={self.programs}:{os.environ['PATH']}", f"HOME={self.folder}", f"TMPDIR={self.folder}"]
+        script = re.sub(r"(?<= )/(?=(srv|etc|var)/)", "./", script)
+        script = re.sub(r"sudo -u apexkv |RCLONE_CONFIG=\S+ ", "", script)
+        variables = [f"PATH={self.programs}:{ROOT}/src/deploy:{os.environ['PATH']}", f"HOME={self.folder}", f"TMPDIR={self.folder}"]
         variables += [f"APEXKV_ENDPOINTS={self.address}", f"RCLONE_CONFIG={self.folder}/rclone.conf"]
         return ["env", "-i", "-C", self.folder, *variables, "bash", "-c", script]
 

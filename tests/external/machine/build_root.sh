@@ -10,7 +10,7 @@ cd "$1"
 mmdebstrap --variant=apt --dpkgopt=force-unsafe-io --skip=cleanup/apt \
   --include=systemd,systemd-sysv,dbus,openssh-server,curl \
   --customize-hook='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install --yes --download-only --no-install-recommends \
-    needrestart npm prometheus prometheus-alertmanager' \
+    needrestart npm prometheus prometheus-alertmanager rclone' \
   "$release" root "$mirror"
 
 # Each version of npm caches other documents, so the server's version must fill the cache.

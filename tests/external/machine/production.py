@@ -44,7 +44,11 @@ def grows(file: Path, lines: int) -> bool:
 
 
 def follow_page(terminal: Terminal) -> None:
+    # A folder stands for the other site, and these lines for the answers to `rclone config`.
+    assert terminal.run("install -d -m 777 /srv/elsewhere && mkdir -p /etc/systemd/system/apexkv-offsite.service.d")
+    assert terminal.run("printf '[Service]\\nReadWritePaths=/srv/elsewhere\\n' > /etc/systemd/system/apexkv-offsite.service.d/site.conf")
     for title, commands in steps():
+        commands = commands.replace("rclone config ", "rclone config create remote alias remote=/srv/elsewhere ")
         # The package is already built.
         outcome = terminal.run(re.sub(r".*\bmake deb\b.*\n", "", commands))
         point(f"step {title}", outcome)
@@ -113,6 +117,12 @@ def compare_archive(terminal: Terminal) -> None:
     point("the archive has the same queue as the cluster", terminal.run(f"{cluster} && {archive} && {compare}"))
 
 
+def rehearse_from_copy(terminal: Terminal) -> None:
+    point("status shows the age of the copy", status_says(terminal, "the copy elsewhere is"))
+    rehearsal = terminal.run(re.findall(r".*apexkv-offsite rehearse", (PAGE.parent / "backup.md").read_text())[0])
+    point("the copy can be restored", "a restore works" in rehearsal.text, rehearsal.text)
+
+
 def restart_without_certs(app: Server) -> None:
     shutil.move(app.root / "root/certs", "safe")
     app.power_off()
@@ -165,6 +175,7 @@ def main() -> None:
         fail_each_node(terminal, home, nodes)
         end_example(terminal, home)
         compare_archive(terminal)
+        rehearse_from_copy(terminal)
         upgrade_beside_needrestart(terminal)
         restart_proxy(terminal)
         restart_without_certs(app)

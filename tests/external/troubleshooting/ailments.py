@@ -296,6 +296,16 @@ def stale_directory(cluster: AilingCluster) -> None:
     cluster.expect_exit(node)
 
 
+@ailment("two_clusters", "It waits, because another cluster", "TwoClusters", nodes=3)
+def restored_member(cluster: AilingCluster) -> None:
+    """One member of a healthy cluster is restored by mistake."""
+    node = cluster.follower()
+    restored = cluster.scratch.new_folder("restored")
+    output([cluster.server, "restore", cluster.copy_directory(node), "--id", cluster.peers[node], "--data-dir", restored])
+    cluster.restore_directory(node, restored)
+    cluster.restart(node)
+
+
 @ailment("clone", "refuses a clone of", "NeedsAttention", nodes=3)
 def cloned_machine(cluster: AilingCluster) -> None:
     node = cluster.follower()

@@ -4,7 +4,9 @@ use crate::simulation::plan::Plan;
 use crate::simulation::runs::counts::{COUNTERS, Counts};
 use crate::simulation::runs::swarm::Kind;
 use crate::simulation::runs::swarm::Source::{Planned, Scenario};
-use crate::simulation::runs::{clones, growth, images, proxied, returns, scans, slow_links, tied_clocks};
+use crate::simulation::runs::{
+    clones, growth, images, proxied, returns, scans, sites, slow_links, successors, tied_clocks,
+};
 
 /// A row has the fields of a [`Kind`]. The listed counters must not stay 0, and a function may name further gaps.
 macro_rules! kinds {
@@ -88,6 +90,12 @@ kinds! {
 
     /// Elections take few terms, with round trips of up to a second.
     slow_links: Scenario(slow_links::play), seeds (4, 40), 4 cover [];
+
+    /// The leader leaves a far site, unless an admin has chosen it. Equal sites and passing delays move no leader.
+    sites: Scenario(sites::play), seeds (2, 40), 2 cover [];
+
+    /// A restored cluster never costs a serving one its leader, and an old one that returns waits.
+    successors: Scenario(successors::play), seeds (2, 100), 2 cover [];
 
     /// Machines are cloned, and members move. No clone displaces its original. These seeds run without Raft.
     clones: Scenario(clones::play), seeds (100, 5_000), 100 cover [];

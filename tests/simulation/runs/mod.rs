@@ -11,6 +11,8 @@
 //! | `scans` | seeds in which the leader changes at any page of a SCAN |
 //! | `tied_clocks` | seeds in which wrong clocks and absent nodes leave no agreed time |
 //! | `slow_links` | counts the terms that elections take with round trips of up to a second |
+//! | `sites` | seeds in which the leader leaves a far site |
+//! | `successors` | seeds in which a restored cluster answers at the address of a member |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
 //! | `proxied` | seeds in which connections behind a proxy resume through failovers in a row |
 //! | `growth` | seeds in which a store outgrows a scaled manifest |
@@ -31,7 +33,9 @@ pub(crate) mod report;
 mod returns;
 mod scans;
 pub(crate) mod schedules;
+mod sites;
 mod slow_links;
+mod successors;
 mod swarm;
 mod tied_clocks;
 

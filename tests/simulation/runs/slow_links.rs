@@ -9,10 +9,10 @@ use crate::simulation::runs::schedules::calm_plan;
 use crate::simulation::world::World;
 use crate::simulation::world::node::number_of;
 
-const FOREVER: Time = 3_600 * SECOND;
+pub(super) const FOREVER: Time = 3_600 * SECOND;
 
 /// Returns a plan for nodes that are up to `round_trip_ms` apart.
-fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan {
+pub(super) fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan {
     let one_way = round_trip_ms * MILLISECOND / 2;
     let plan = calm_plan();
     Plan {
@@ -28,14 +28,14 @@ fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan {
 }
 
 #[derive(Debug)]
-struct Election {
-    leader: usize,
-    term: u64,
-    took: Time,
+pub(super) struct Election {
+    pub(super) leader: usize,
+    pub(super) term: u64,
+    pub(super) took: Time,
 }
 
 /// Runs until a leader serves in a term after `old_term`, and checks that this leader lasts.
-fn elect(world: &mut World, old_term: u64) -> Election {
+pub(super) fn elect(world: &mut World, old_term: u64) -> Election {
     let began = world.now;
     let leader = loop {
         let mut processes = world.members.iter().map(|member| member.process.as_ref());

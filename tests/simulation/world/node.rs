@@ -458,6 +458,7 @@ pub(crate) fn assemble(
         has_state: opened.has_state,
         has_admission_control: plan.admission_control,
         auto_join: None,
+        lineage_link: None,
         departures: plan.drains.then(|| Arc::clone(&drain.departures)),
         supported_levels: member.has_new_release.then(|| Arc::clone(&registry.levels)),
         direct_rounds: member.has_new_release.then(|| Arc::clone(&direct_rounds)),

@@ -9,6 +9,7 @@ use apexkv::replica::Replica;
 use apexkv::replica::admission::AdmissionState;
 use apexkv::replica::agreed_time::ClusterTime;
 use apexkv::replica::event::{Event, ReplicaMessage};
+use apexkv::replica::placement::PlacementReport;
 use apexkv::replica::position::Position;
 use apexkv::server::raft_host::{RaftHost, TurnStep, TurnWork};
 use apexkv::service::cluster::drain::DrainPhase;
@@ -137,6 +138,10 @@ impl RaftHost<u64> for Host<'_> {
 
     fn has_drained(&self, peer: NodeId) -> bool {
         self.process().vitals.heard.get(&peer).is_some_and(|stats| stats.has_drained)
+    }
+
+    fn placement_of(&self, peer: NodeId) -> Option<PlacementReport> {
+        self.process().vitals.heard.get(&peer)?.placement
     }
 
     /// The simulated forwarding links read the leader's grace directly.

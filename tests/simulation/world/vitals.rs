@@ -8,6 +8,7 @@ use apexkv::admin::links::AgedStats;
 use apexkv::admin::margin::LeaderProgress;
 use apexkv::raft::NodeId;
 use apexkv::replica::headroom::DiskSpace;
+use apexkv::replica::placement::PlacementReport;
 use apexkv::replica::resources::{ClusterResources, DiskRoom, VoterResources};
 use apexkv::replica::surroundings::Surroundings;
 use apexkv::service::cluster::archivers::ArchiverActivity;
@@ -30,6 +31,7 @@ pub(super) struct Stats {
     pub(super) departing: Vec<NodeId>,
     pub(super) has_drained: bool,
     pub(super) health: Option<AgedStats>,
+    pub(super) placement: Option<PlacementReport>,
 }
 
 #[derive(Default)]
@@ -110,8 +112,9 @@ impl World {
         let process = self.members[node].running();
         let departing = process.drain.departures.lock().clone();
         let has_drained = process.shared.drain.phase() == DrainPhase::Drained;
-        let stats =
-            Stats { sent_at: self.now, resources, departing, has_drained, health: process.vitals.own_health.clone() };
+        let health = process.vitals.own_health.clone();
+        let placement = self.members[node].has_new_release.then(|| process.shared.placement.lock().report);
+        let stats = Stats { sent_at: self.now, resources, departing, has_drained, health, placement };
         for peer in 0..self.members.len() {
             if !self.is_blocked(node, peer)
                 && let Some(process) = &mut self.members[peer].process
@@ -157,6 +160,8 @@ impl World {
             compact_revision,
             archived,
             connected_archiver,
+            // The kind `successors` covers it.
+            participation: _,
         } = self.members[node].running().shared.surroundings.latest();
         for (field, is_set) in [
             ("own_disk", own_disk != DiskSpace::UNKNOWN),

@@ -14,10 +14,13 @@
 
 mod base;
 mod change_log;
+mod copy;
 mod display;
 mod follower;
 mod reporter;
 mod retention;
+
+pub(crate) use copy::record_copy;
 
 use super::args::BackupArguments;
 use super::backup_dir::{lock, naming};

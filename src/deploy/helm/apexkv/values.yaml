@@ -83,7 +83,7 @@ resources:
   # A node sizes its index and its buffers by this limit.
   limits: {memory: 2Gi}
 
-# No two nodes share a value of this label. Empty allows several on one machine, for a trial.
+# No two nodes share a value of this label. Empty allows several on one machine, for a trial. Nodes always prefer separate zones.
 antiAffinityTopologyKey: kubernetes.io/hostname
 nodeAffinity: {}
 priorityClassName: ""

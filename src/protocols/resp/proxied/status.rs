@@ -46,7 +46,7 @@ pub(super) fn serve(client: &ConnectedClient, socket: &ClientSocket) -> Result<F
     let node = forwarder.own().ok_or(Closed)?;
     let mut reported = None;
     let mut report_at = Instant::now();
-    while !socket.has_hung_up() && !host.node.shared.drain.dismisses_clients() {
+    while !socket.has_hung_up() && !host.node.shared.drain.dismisses_clients() && !forwarder.hides_from_proxies() {
         let position = forwarder.position.latest();
         let (service, term) = service_and_term(host, &position);
         if reported != Some((service, term)) || Instant::now() >= report_at {

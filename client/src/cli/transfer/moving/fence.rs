@@ -40,6 +40,11 @@ pub(super) trait Fence: Send {
         Ok(ReplicaFences::new())
     }
 
+    /// Returns the replicas that are known to have a fence of their own.
+    fn fenced_replicas(&mut self) -> Result<Vec<String>, Stop> {
+        Ok(Vec::new())
+    }
+
     /// Lifts the fences that the replicas of an unfenced server may have. Returns whether there was one.
     fn lift_on_replicas(&mut self) -> Result<bool, Stop> {
         Ok(false)

@@ -128,8 +128,14 @@ fn check(route: &Route) -> Result<Findings, Stop> {
     let check = if route.product == Product::Redis { redis::check } else { etcd::check };
     let mut findings = check(route, &Progress::new(None))?;
     let mut fence = open_fence(&route.source, &route.scope.prefix)?;
+    let unfence = route.source.unfence_command();
     if fence.is_raised()? {
-        findings.warnings.push(format!("the source is fenced; {} lets it take writes", route.source.unfence_command()));
+        findings.warnings.push(format!("the source is fenced; {unfence} lets it take writes"));
+    } else {
+        for replica in fence.fenced_replicas()? {
+            let risk = "and would refuse writes after a failover";
+            findings.warnings.push(format!("the replica {replica} is still fenced, {risk}; run {unfence}"));
+        }
     }
     match fence.obstacle()? {
         Some(obstacle) => findings.warnings.push(fence::impossible(&obstacle)),

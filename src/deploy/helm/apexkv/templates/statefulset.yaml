@@ -32,8 +32,14 @@ spec:
       {{- end }}
       affinity:
         nodeAffinity: {{ toJson .Values.nodeAffinity }}
-        {{- with .Values.antiAffinityTopologyKey }}
         podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: {{- $selector | nindent 20 }}
+        {{- with .Values.antiAffinityTopologyKey }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: {{ . }}
               labelSelector:

@@ -57,6 +57,7 @@ pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress
     }
     health.note(&source.info("default")?);
     findings.warnings.extend(health.eviction_caveat());
+    findings.warnings.extend(health.desertion_warning());
     capacity.judge(&mut findings);
     Ok(findings)
 }

@@ -10,6 +10,7 @@ use crate::cli::transfer::moving::side::Side;
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::redis::info::Info;
 use crate::cli::transfer::stop::Stop;
+use apexkv_client::text::escape;
 use std::thread;
 
 const MIN_REPLICAS: &str = "min-replicas-to-write";
@@ -76,6 +77,17 @@ fn raise_at(link: &mut Link) -> Result<(), Stop> {
 fn lift_at(link: &mut Link) -> Result<bool, Stop> {
     let Some(before) = min_replicas(link)?.checked_sub(ADDED_REPLICAS) else { return Ok(false) };
     set_min_replicas(link, before)?;
+    // The fence is lifted, so a failure here must not make the caller think otherwise.
+    if let Ok(info) = link.info("server")
+        && let Some(file) = info.field("config_file").filter(|file| !file.is_empty())
+    {
+        warn(&format!(
+            "{} is unfenced, but Sentinel or CONFIG REWRITE may have saved the fence in its settings file {}. Run \
+             CONFIG REWRITE there, or its next restart may fence it again",
+            link.side,
+            escape(file.as_bytes())
+        ));
+    }
     Ok(true)
 }
 
@@ -146,7 +158,7 @@ impl Fence for MinReplicas {
         let effects = &[
             "Writes fail with NOREPLICAS. Reads, PUBLISH and expiry go on.",
             "Its replicas get the same setting, so that they refuse writes after a failover.",
-            "A restart without CONFIG REWRITE loses the fence. Stop this Redis and its replicas afterwards.",
+            "A restart without CONFIG REWRITE unfences only that server. Stop this Redis and its replicas afterwards.",
         ];
         Ok((format!("`CONFIG SET {MIN_REPLICAS} {}`", fenced_min_replicas(&mut self.link)?), effects))
     }
@@ -172,13 +184,7 @@ impl Fence for MinReplicas {
         let fences = std::mem::take(&mut self.replica_fences);
         let lift_own = || {
             for (address, _) in fences.iter().filter(|(_, result)| result.is_ok()) {
-                let dialed = replicas::dial(&side, address);
-                if dialed.as_ref().is_ok_and(|(_, info)| info.field("role") == Some("master")) {
-                    warn(&format!(
-                        "{address} was promoted with its fence: run CONFIG REWRITE there, or a restart may fence it again"
-                    ));
-                }
-                lift_at_replica(address, dialed.map(|(link, _)| link));
+                lift_at_replica(address, replicas::dial(&side, address).map(|(link, _)| link));
             }
         };
         // A promoted replica must not wait for a dead primary, nor the primary for a dead replica.
@@ -207,6 +213,15 @@ impl Fence for MinReplicas {
         Ok(self.replica_fences.clone())
     }
 
+    fn fenced_replicas(&mut self) -> Result<Vec<String>, Stop> {
+        let info = self.link.info("replication")?;
+        let is_fenced = |address: &String| {
+            let replicas = dial_listed(&self.link.side, &info, address).and_then(|mut link| min_replicas(&mut link));
+            replicas.is_ok_and(|replicas| replicas >= ADDED_REPLICAS)
+        };
+        Ok(replicas::listed(&info).into_iter().filter(is_fenced).collect())
+    }
+
     fn lift_on_replicas(&mut self) -> Result<bool, Stop> {
         // No move can have fenced a service that refuses CONFIG.
         if self.link.setting(MIN_REPLICAS)?.is_err() {
@@ -218,7 +233,8 @@ impl Fence for MinReplicas {
             && replicas::listed(&info).is_empty()
         {
             warn(&format!(
-                "{} has lost its replicas. If a move has fenced them, run {} once they are back",
+                "{} has lost its replicas, or has served `redis-cli --rdb`. If a move has fenced replicas, run {} once \
+                 they are back",
                 self.link.side,
                 self.link.side.unfence_command()
             ));

@@ -14,6 +14,9 @@ use crate::cli::transfer::stop::Stop;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+/// A backlog without replicas has these two causes, which INFO cannot tell apart.
+const DESERTED: &str = "has served `redis-cli --rdb`, or has lost a replica, before the move";
+
 #[derive(Default)]
 struct Replica {
     /// The primary's replication id when it last listed this replica.
@@ -115,12 +118,23 @@ impl Health {
     /// Describes each replica that has left, with the time.
     fn losses(&self) -> Vec<(String, Instant)> {
         let side = &self.side;
-        let mut losses =
-            Vec::from_iter(self.deserted_at.map(|at| (format!("{side} has lost a replica before the move"), at)));
+        let mut losses = Vec::from_iter(self.deserted_at.map(|at| (format!("{side} {DESERTED}"), at)));
         for (address, replica) in &self.replicas {
             losses.extend(replica.left_at.map(|at| (format!("{side} has lost its replica {address}"), at)));
         }
         losses
+    }
+
+    /// Announces the wait for a replica that may be lost, so that writers are not stopped for it.
+    pub(super) fn desertion_warning(&self) -> Option<String> {
+        let side = &self.side;
+        self.deserted_at.map(|_| {
+            format!(
+                "{side} {DESERTED}. That may be a failover, so `move copy` cuts over no sooner than {} s after its \
+                 start. Stop no writers before then",
+                side.patience().as_secs()
+            )
+        })
     }
 
     pub(super) fn eviction_caveat(&self) -> Option<String> {
