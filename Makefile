@@ -24,7 +24,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: healing-test audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
-.PHONY: kubernetes-test machine-test compose-test recipes-test recovery-drill bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
+.PHONY: kubernetes-test machine-test compose-test recipes-test recovery-drill bench-upload bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -130,6 +130,7 @@ help-all:
 	@echo '  bench-import       import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
 	@echo '  bench-move         the pause of writes while a Redis with a million keys moves in and back: four minutes'
 	@echo '  bench-archive      SET beside a continuous backup; restores of one and ten million changes: five minutes'
+	@echo '  bench-upload       a lone upload of 64 MiB over a slow link, beside the last release; needs /dev/net/tun'
 	@echo '  bench-capacity     20 million keys on three nodes, and 150 million on one: memory, restarts; needs 24 GiB of memory, 20 GB of disk'
 	@echo '  bench-files        20 GiB in segments of 1 MiB on one small node: files and garbage level off; needs 40 GB of disk'
 	@echo '  bench-stability    new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
@@ -449,9 +450,14 @@ compose-test:
 recipes-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/deploy/recipes.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
+# Runs a command in a network namespace that has only loopback.
+ON_LOOPBACK = unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --net sh -c 'ip link set lo up && exec "$$@"' sh
+bench-upload: $(if $(NEW),,build)
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && $(ON_LOOPBACK) \
+	python3 -B tests/bench/slow_upload.py --old "$$old" --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
 recovery-drill: $(if $(NEW),,build) bullmq
-	@NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/bench \
-	unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --net sh -c 'ip link set lo up && exec "$$@"' sh \
+	@NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/bench $(ON_LOOPBACK) \
 	python3 -B tests/external/deploy/drill.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:

@@ -143,7 +143,7 @@ def undo_accident(machine: Machine) -> None:
 
 def restore_cluster(machine: Machine) -> None:
     check, approval = recipe_line("backup.md", "apexkv check"), recipe("backup.md", "would work")
-    restore = re.sub(r"--now \S+", "--now $(date -Iseconds)", recipe("backup.md", "apexkv restore"))
+    restore = re.sub(r"--now \S+", "--now $(date -Iseconds)", recipe("backup.md", "apexkv restore state.backup"))
     machine.run("apexkv-client backup state.backup && touch empty && head -c 200 state.backup > truncated")
     machine.store(NEWER)
     machine.node.stop()

@@ -97,7 +97,8 @@ class Site:
 
     def run_queue(self, until_status: str, seconds: float) -> Process:
         """Starts the archiver, its copy and the application. Returns that application, so long after `status` shows these words."""
-        self.start_service(unit_command("apexkv-archive.service"), "archive")
+        archiver = self.start_service(unit_command("apexkv-archive.service"), "archive")
+        self.scratch.wait_for("a full backup", lambda: "is complete" in archiver.log.read_text(), STEP_SECONDS)
         self.timer_stops = threading.Event()
         threading.Thread(target=self.copy_every_minute, daemon=True).start()
         queue = self.start_service(f"node {ROOT}/tests/external/machine/numbered_jobs.js")
@@ -114,7 +115,7 @@ class Site:
 def count_added(client: Client) -> int:
     """BullMQ numbers its jobs."""
     (reply,) = client.pipeline([["GET", "bull:numbered:id"]])
-    return int(reply) if isinstance(reply, bytes) else 0
+    return int(reply) if isinstance(reply, str) else 0
 
 
 def recover(site: Site, title: str, script: str, acknowledged: int, keys: int) -> tuple[int, int]:

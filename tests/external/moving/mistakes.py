@@ -129,8 +129,24 @@ def replica_fences(stage: Stage) -> None:
     primary.kill()
     primary.start()
     wait_linked()
+    check = expect_move(stage.cluster, f"check --from redis://{HOST}:{port}")
+    require(f"the replica {HOST}:{replica} is still fenced" in check, f"the check names the fenced replica: {check}")
     expect_move(stage.cluster, f"copy --to redis://{HOST}:{port}")
     require(fences() == ["0", "0"], "the replica is unfenced")
+
+
+def traces_of_other_tools(stage: Stage) -> None:
+    """`move check` announces the wait after `redis-cli --rdb`. Lifting a fence names the settings file that may have it."""
+    settings = stage.scratch.new_folder("settings") / "redis.conf"
+    settings.write_text("min-replicas-to-write 99\nrepl-diskless-sync-delay 0\n")
+    port = stage.scratch.port()
+    stage.scratch.start([stage.options.redis_8, settings, "--port", port, "--bind", HOST, "--dir", settings.parent])
+    stage.scratch.wait_for("Redis", lambda: info(port))
+    source = f"--from redis://{HOST}:{port}"
+    require(f"its settings file {settings}" in expect_move(stage.cluster, f"unfence {source}"), "the settings file is named")
+    require("--rdb" not in expect_move(stage.cluster, f"check {source}"), "no wait is announced without a backlog")
+    output([Path(stage.options.redis_8).with_name("redis-cli"), "-p", port, "--rdb", settings.with_name("copy.rdb")])
+    require("cuts over no sooner than" in expect_move(stage.cluster, f"check {source}"), "the wait is announced")
 
 
 def misleading_addresses(stage: Stage) -> None:
@@ -244,4 +260,4 @@ def etcd_v2_keys(stage: Stage) -> None:
 
 
 CASES = [questions, undo_with_login, racing_cache_entry, running_save, replica_fences, silent_replica, overlapping_moves]
-CASES += [saved_source, misleading_addresses, self_signed_certificate, released_entries, etcd_v2_keys]
+CASES += [traces_of_other_tools, saved_source, misleading_addresses, self_signed_certificate, released_entries, etcd_v2_keys]
