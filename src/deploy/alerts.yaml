@@ -1,6 +1,7 @@
 # Prometheus alerting rules; validate them with `promtool check rules alerts.yaml`. To monitor several clusters with one Prometheus, give
 # each cluster's targets a `cluster` label. The name of the scrape job should contain `apexkv`. If the targets have a `namespace` label, it
 # also tells clusters apart, and every alert except ApexKVNoTargets keeps it.
+# The annotation `runbook` names a page of the manual, which the package installs in /usr/share/doc/apexkv.
 #
 #   - job_name: apexkv
 #     # These three lines are for a cluster with TLS and users; `apexkv-client user add metrics` prints the secret.
@@ -27,7 +28,9 @@ groups:
         expr: apexkv:up == 0
         for: 3m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} cannot be scraped" }
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped"
+          runbook: docs/membership.md#replace-a-dead-machine
       - alert: ApexKVMemberDisconnected
         # The leader's view. This also catches a member that Prometheus can still scrape, or that is no longer a target.
         expr: max by (namespace, cluster, peer) (apexkv_raft_peer_up) == 0
@@ -48,12 +51,16 @@ groups:
           unless group by (namespace, cluster) (apexkv_cluster_quorum_margin))
         for: 30s
         labels: { severity: critical }
-        annotations: { summary: "Too few nodes are up: nothing can be read or written. Start them; if their data is lost, restore a backup" }
+        annotations:
+          summary: "Too few nodes are up: nothing can be read or written. Start them, or recover if they are gone for good"
+          runbook: docs/recovery.md
       - alert: ApexKVNoFurtherNodeMayFail
         expr: max by (namespace, cluster) (apexkv_cluster_quorum_margin) == 0 and max by (namespace, cluster) (apexkv_cluster_voters) > 2
         for: 3m
         labels: { severity: warning }
-        annotations: { summary: "The next failure may stop the cluster: apexkv-client status says which voter does not count" }
+        annotations:
+          summary: "The next failure may stop the cluster: apexkv-client status says which voter does not count"
+          runbook: docs/membership.md#replace-a-dead-machine
       - alert: ApexKVNodeBehind
         # The problem may pause while a node tries another snapshot.
         expr: max_over_time(apexkv_problem{cause="behind"}[1m]) > 0
@@ -79,7 +86,18 @@ groups:
         # The node reports this for a minute after its end, so one scrape suffices.
         expr: apexkv_problem{cause="long_command"} > 0
         labels: { severity: warning }
-        annotations: { summary: "A command holds other clients of {{ $labels.instance }} up: apexkv-client status names its user" }
+        annotations:
+          summary: "A command holds other clients of {{ $labels.instance }} up: apexkv-client status names its user"
+          runbook: docs/incidents.md#an-application-misbehaves
+      - alert: ApexKVKeysVanished
+        # Asks the leader, because a node that starts or loads a snapshot has fewer keys for a while.
+        expr: >-
+          max by (namespace, cluster) (apexkv_keys and on (namespace, cluster, instance) apexkv_raft_is_leader == 1)
+          < (max by (namespace, cluster) (apexkv_keys offset 2m) >= 1000) / 2
+        labels: { severity: warning }
+        annotations:
+          summary: "Over half of all keys have gone within two minutes: unless they were jobs or a cache, undo their deletion"
+          runbook: docs/backup.md#undo-an-accident
       - alert: ApexKVNoLeader
         # Uses all nodes, because Prometheus may be unable to reach just the leader.
         expr: max by (namespace, cluster) (apexkv_raft_has_leader) == 0
@@ -107,20 +125,26 @@ groups:
         expr: apexkv_storage_short_of_room == 1 or ignoring (cause) max_over_time(apexkv_problem{cause="disk"}[30s]) == 3
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "The disk of {{ $labels.instance }} is full: delete keys or enlarge it. If a majority is full, writes are refused" }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full: delete keys or enlarge it. If a majority is full, writes are refused"
+          runbook: docs/full-cluster.md
       - alert: ApexKVRefusesRequests
         # The excluded causes have alerts of their own. An index at its limit is full only now and then, while keys expire.
         expr: >-
           max_over_time(apexkv_problem{cause!~"corruption|disk|divergence|disk_stall|certificate|majority|leader|forwarding|two_clusters"}[1m]) == 3
         for: 2m
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} refuses requests ({{ $labels.cause }}): apexkv-client status names the remedy" }
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests ({{ $labels.cause }}): apexkv-client status names the remedy"
+          runbook: docs/incidents.md
       - alert: ApexKVNeedsAttention
         # The index, the disk, the memory or the leases are at 80 %, a clock is wrong, or the node waits to become a member.
         expr: apexkv_problem{cause!~"certificate|connections|behind|link|read_only|long_command|archive"} == 2
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy" }
+        annotations:
+          summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy"
+          runbook: docs/incidents.md
       - alert: ApexKVFeatureLevelOld
         expr: max by (namespace, cluster) (max_over_time(apexkv_problem{cause="feature_level"}[10m])) > 0
         for: 1d
@@ -130,7 +154,9 @@ groups:
         expr: predict_linear(apexkv_disk_free_bytes[2h], 4 * 3600) < 0 and apexkv_disk_free_bytes / apexkv_disk_size_bytes < 0.2
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "The disk of {{ $labels.instance }} will be full within four hours at the current rate" }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within four hours at the current rate"
+          runbook: docs/full-cluster.md
       - alert: ApexKVSlowDisk
         expr: histogram_quantile(0.99, sum by (namespace, cluster, instance, le) (rate(apexkv_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
@@ -172,7 +198,9 @@ groups:
         expr: apexkv_client_connections / apexkv_client_connections_limit >= 0.8
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit" }
+        annotations:
+          summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit"
+          runbook: docs/incidents.md#an-application-misbehaves
       - alert: ApexKVBackupOld
         # For daily backups: a day, and some hours in which the next one completes. A node that lags reports an earlier backup.
         expr: time() - max by (namespace, cluster) (apexkv_last_backup_timestamp_seconds > 0) > 28 * 3600

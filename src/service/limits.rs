@@ -1,4 +1,4 @@
-//! Every limit that a client can hit, each with its reason. `docs/limits.md` lists the common ones. The limits of
+//! Every limit that a client can hit, each with its reason. `docs/limits.md` lists those that users meet. The limits of
 //! the native protocol are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
 use crate::runtime::memory;

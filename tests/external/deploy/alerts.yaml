@@ -231,6 +231,21 @@ tests:
         exp_samples: &two_clusters [{ labels: '{alertname="ApexKVTwoClusters",cluster="b",instance="n1",cause="two_clusters"}', value: 1 }]
       - { expr: *firing, eval_time: 18m, exp_samples: *two_clusters }
 
+  - name: a flush fires, but not a follower that is refilled or a backlog that drains
+    interval: 30s
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_raft_is_leader{cluster="a",instance="n1"}', values: 1x40 }
+      - { series: 'apexkv_keys{cluster="a",instance="n1"}', values: 50000-1000x40 }
+      - { series: 'apexkv_raft_is_leader{cluster="a",instance="n2"}', values: 0x40 }
+      - { series: 'apexkv_keys{cluster="a",instance="n2"}', values: 50000-1000x19 0x20 }
+      - { series: 'apexkv_raft_is_leader{cluster="b",instance="n1"}', values: 1x40 }
+      - { series: 'apexkv_keys{cluster="b",instance="n1"}', values: 50000x19 10x20 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="ApexKVKeysVanished",cluster="b"}', value: 1 }] }
+      - { expr: *firing, eval_time: 15m, exp_samples: [] }
+
   - name: the copy of the archive stops after five minutes
     interval: 30s
     input_series:

@@ -4,7 +4,7 @@ import re
 
 from recipe_machine import GOOD, NEWER, Machine, contents, expect, expect_unchanged, recipe, recipe_line, unit_command, wipe
 
-COPY = "ARCHIVE_DIR=$PWD/srv/archive " + unit_command("apexkv-offsite.service")
+COPY = "ARCHIVE_DIR=$PWD/var/lib/apexkv-archive " + unit_command("apexkv-offsite.service")
 
 
 def archive_and_copy(machine: Machine, rounds: int) -> None:
@@ -29,8 +29,8 @@ def healthy_archive(machine: Machine) -> None:
 def stopped_archiver(machine: Machine) -> None:
     archive_and_copy(machine, 2)
     remote = contents(machine.folder / "remote")
-    states = {"stale": "true", "truncated": "truncate -s 0 /srv/archive/*/*", "empty": "rm -r /srv/archive/*"}
-    for state, cause in {**states, "missing": "rmdir /srv/archive"}.items():
+    states = {"stale": "true", "truncated": "truncate -s 0 /var/lib/apexkv-archive/*/*", "empty": "rm -r /var/lib/apexkv-archive/*"}
+    for state, cause in {**states, "missing": "rmdir /var/lib/apexkv-archive"}.items():
         machine.run(cause)
         machine.let_days_pass(31)
         machine.succeeds(COPY)
@@ -128,7 +128,7 @@ def export_and_import(machine: Machine) -> None:
 
 
 def undo_accident(machine: Machine) -> None:
-    undo = recipe_line("backup.md", "apexkv export /srv/archive")
+    undo = recipe_line("backup.md", "apexkv export /var/lib/apexkv-archive")
     expect(machine.succeeds(undo), False, "success with an empty archive")
     machine.add_base()
     (base,) = machine.archive.rglob("*.backup")
@@ -152,7 +152,7 @@ def restore_cluster(machine: Machine) -> None:
     expect(machine.succeeds(restore), False, "success over a data directory")
     expect_unchanged(data, "the data directory was not moved away")
     machine.data.rename(machine.folder / "data.old")
-    for source in ("missing", "empty", "truncated", "/srv/archive", "state.backup"):
+    for source in ("missing", "empty", "truncated", "/var/lib/apexkv-archive", "state.backup"):
         is_good = source == "state.backup"
         expect(approval in machine.run(check.replace("state.backup", source) + "\ntrue"), is_good, f"the check of {source}")
         expect(machine.succeeds(restore.replace("state.backup", source)), is_good, f"success with {source}")
@@ -161,7 +161,7 @@ def restore_cluster(machine: Machine) -> None:
 
 
 def restore_survivor(machine: Machine) -> None:
-    script = recipe("recovery.md", "data.old").replace("c.example:8001", machine.id).replace("/var/lib/apexkv-archive", "/srv/archive")
+    script = recipe("recovery.md", "data.old").replace("c.example:8001", machine.id)
     script = script.replace("systemctl start apexkv", "true")
     machine.add_base()
     machine.store(NEWER)

@@ -140,6 +140,8 @@ def recover(site: Site, title: str, script: str, acknowledged: int, keys: int) -
 
 def drill(scratch: Scratch, programs: Path, keys: int) -> None:
     weed = ["weed", "server", "-s3", "-ip=127.0.0.1", f"-dir={scratch.new_folder('s3')}", "-master.volumeSizeLimitMB=1024"]
+    # Its default of 8 volumes leaves 1 GiB for the bucket.
+    weed.append("-volume.max=100")
     scratch.start(weed, {"AWS_ACCESS_KEY_ID": "drill", "AWS_SECRET_ACCESS_KEY": "drill"})
     site = Site(scratch, programs)
     for machine in HOSTS:

@@ -32,7 +32,7 @@ def move_to_and_from_redis(machine: Machine) -> None:
 
 def flush_after_rehearsal(machine: Machine) -> None:
     redis, move = start_redis(machine)
-    flush = recipe("moving-from-redis.md", "flushall").replace("kv_cli", "redis-cli -p 9001")
+    flush = re.sub(r"REDISCLI_AUTH=.* --user root", "redis-cli -p 9001", recipe("moving-from-redis.md", "flushall"))
     flush = flush.replace("a.example", HOST).replace("9001", machine.address.split(":")[1])
     machine.run(f"{redis} -n 3 set deleted since\n{move}\n{redis} -n 3 del deleted")
     machine.run(f"{flush}\n{move}")

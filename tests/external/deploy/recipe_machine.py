@@ -61,8 +61,8 @@ class Machine:
     def __init__(self, scratch: Scratch, programs: Path) -> None:
         self.scratch, self.programs, self.folder = scratch, programs, scratch.new_folder("machine")
         self.id, self.address, admin = (f"{HOST}:{scratch.port()}" for _ in range(3))
-        self.data, self.archive = self.folder / "var/lib/apexkv/data", self.folder / "srv/archive"
-        self.run("mkdir -p /etc/apexkv /srv/archive /srv/backup /var/lib/apexkv-backup remote")
+        self.data, self.archive = self.folder / "var/lib/apexkv/data", self.folder / "var/lib/apexkv-archive"
+        self.run("mkdir -p /etc/apexkv /var/lib/apexkv-archive /srv/backup /var/lib/apexkv-backup remote")
         settings = {"id": self.id, "listen-client": self.address, "listen-admin": admin, "data-dir": self.data, "segment-bytes": "1MiB"}
         (self.folder / "etc/apexkv/apexkv.toml").write_text("".join(f'{name} = "{value}"\n' for name, value in settings.items()))
         (self.folder / "rclone.conf").write_text(f"[remote]\ntype = alias\nremote = {self.folder}/remote\n")
@@ -105,7 +105,7 @@ class Machine:
 
     def add_base(self) -> None:
         """Runs the unit's archiver until it has written a full backup, which must be due, and has applied --retain."""
-        archiver = self.start(unit_command("apexkv-archive.service").replace("/var/lib/apexkv-archive", "/srv/archive"))
+        archiver = self.start(unit_command("apexkv-archive.service"))
         self.scratch.wait_for("a base", lambda: "is complete" in archiver.log.read_text())
         archiver.stop()
 

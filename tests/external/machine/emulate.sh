@@ -8,7 +8,7 @@ here=$(dirname "$(realpath "$0")")
 # The second disk holds the checks and their subjects, and the libraries for the stand-in of the base image.
 rig=$work/rig
 mkdir -p "$rig/bin" "$rig/libraries"
-cp "$here"/guest/*.py "$here/points.py" "$here"/../../../{src/deploy/{Dockerfile,compose.yaml},docs/deploying.md} "$rig"
+cp "$here"/guest/*.py "$here/points.py" "$here"/../../../{src/deploy/{Dockerfile,compose.yaml},docs/{deploying,containers}.md} "$rig"
 cp "$programs/apexkv" "$programs/apexkv-client" "$rig/bin"
 if [ "$part" = package ]; then
   cp "$package" "$rig/apexkv.deb"

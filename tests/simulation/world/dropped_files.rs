@@ -42,7 +42,7 @@ impl World {
     }
 
     /// A snapshot needs two segments beside the reserve. If the operator has chosen a smaller headroom, a backlog may
-    /// take that space, and `docs/limits.md` asks for a larger disk.
+    /// take that space, and `docs/full-cluster.md` asks for a larger disk.
     fn make_up_for_small_headroom(&mut self, node: usize, missing: u64) {
         let Some(headroom) = self.plan.scarcity.and_then(|plan| plan.headroom_bytes) else { return };
         // The headers of the small simulated files take up to one more segment.

@@ -1,6 +1,7 @@
 """Three nodes and the proxy with Compose (containers.md)."""
 
 import os
+import re
 from pathlib import Path
 
 from points import must, point, prints, sh, succeeds
@@ -114,6 +115,17 @@ def lose_all_volumes() -> None:
     point("the proxy finds the restored nodes", proxy_has("2"))
 
 
+def run_node_for_tests() -> None:
+    section = Path("/rig/containers.md").read_text().partition("## Run a node for your tests")[2]
+    compose_file, commands = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)[:2]
+    os.mkdir("tests")
+    os.chdir("tests")
+    Path("compose.yaml").write_text(compose_file)
+    outcome = sh(f"set -e\n{commands}")
+    point("the node for tests answers as soon as up --wait returns", outcome and "OK" in outcome.text.split(), outcome.text)
+    os.chdir("..")
+
+
 def after_power_cut() -> None:
     os.chdir("kv")
     point("all nodes return after a power cut, with the last write", prints(HEALTHY_NODES, "3", 240) and all_have("3"))
@@ -123,6 +135,7 @@ def after_power_cut() -> None:
     lose_all_volumes()
     must("docker compose --profile proxy down --volumes")
     point("down --volumes leaves no container and no volume", must("docker ps -aq; docker volume ls -q") == "")
+    run_node_for_tests()
 
 
 BOOTS = [first_boot, after_power_cut]
