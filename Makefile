@@ -95,13 +95,13 @@ help-all:
 	@echo '  etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo '  lua-test           compare the recorded Lua replies with redis-server 7.2; ARGS=--write records them again'
 	@echo '  record             record the replies of Redis and etcd in tests/commands again; read the diff before you commit'
-	@echo '  redis-tests        run the tests of the Redis library redis-py against a node; downloads them with pip'
+	@echo '  redis-tests        run the tests of redis-py (PART=redis-py), and libraries for Java and Go (PART=libraries); downloads them'
 	@echo '  queue-tests        run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                     downloads them with npm and pip, and from conda-forge'
 	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy and of the proxy,'
 	@echo '                     and cut workers off: fifteen minutes; needs haproxy, and downloads the rest; ARGS=--help lists more parts'
 	@echo '  ray-test           run the control service of Ray through the proxy, and kill each node; downloads Ray with pip'
-	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
+	@echo '  etcd-tests         run etcdctl and kube-apiserver (PART=etcdctl), and libraries for Java and Go (PART=libraries); downloads them'
 	@echo '  move-test          move Redis and etcd in and back, with faults and under BullMQ, Sidekiq and kube-apiserver; needs etcd and Sidekiq'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                     ARGS=--help lists the parts'
@@ -332,9 +332,15 @@ USE_REDIS = redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-server)) && PATH=$$(di
 bench-etcd: $(if $(NEW),,build) $(BUILD)/etcd-load
 	@$(FIND_APISERVER) && python3 -B tests/bench/compare_etcd.py $(COMPARISON) --kube-apiserver "$$apiserver" $(ARGS)
 
+# redis-tests and etcd-tests have two parts each. PART chooses one, and ARGS without PART is for the first.
+IN_PART = case '$(PART)' in '' | $(1)) ;; libraries) exit 0 ;; *) echo 'make: PART is $(1) or libraries' >&2; exit 2 ;; esac;
+IN_LIBRARIES = test '$(or $(PART),$(if $(ARGS),,libraries))' = libraries || exit 0;
+LIBRARIES = PYTHONPATH=tests/bench:tests/external/queues python3 -B tests/external/libraries/libraries.py \
+	--bin $(or $(NEW),$(BIN)) --build $(BUILD)/libraries --scratch-in $(SCRATCH)
 etcd-tests: $(if $(NEW),,build)
-	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/external/etcd/check.py \
+	@$(call IN_PART,etcdctl) $(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/external/etcd/check.py \
 	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
+	@$(IN_LIBRARIES) $(LIBRARIES) --reference $(ETCD) --family etcd $(ARGS)
 
 # HELM may name an existing program.
 chart-test:
@@ -477,7 +483,8 @@ btrfs-test: $(if $(NEW),,build)
 	@unshare --mount tests/external/btrfs.sh $(NATIVE_BIN)
 
 redis-tests: $(if $(NEW),,build)
-	@tests/external/redis-py.sh $(abspath $(NATIVE_BIN))/apexkv $(abspath $(BUILD))/redis-py $(ARGS)
+	@$(call IN_PART,redis-py) tests/external/redis-py.sh $(abspath $(NATIVE_BIN))/apexkv $(abspath $(BUILD))/redis-py $(ARGS)
+	@$(IN_LIBRARIES) redis=$(or $(REDIS_8_SERVER),$$($(LOCATE) redis-8)) && $(LIBRARIES) --reference "$$redis" --family redis $(ARGS)
 
 # The imports need the client, which `cargo test --test` does not build.
 USE_BOTH_REDIS = newer=$(or $(REDIS_8_SERVER),$$($(LOCATE) redis-8)) && $(USE_REDIS) REDIS_8_SERVER=$$newer
@@ -512,7 +519,7 @@ move-test: $(if $(NEW),,build) bullmq
 	--valkey "$$valkey" --etcd $(ETCD) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
 restart-test: $(if $(NEW),,build)
-	@$(if $(filter redis-restarts redis-kills,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \
+	@$(if $(filter redis-restarts redis-kills partitions,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \
 	--server $(or $(NEW),$(BIN))/apexkv --scratch-in $(SCRATCH) --part restarts proxy-stops cut-off $(ARGS)
 
 .PHONY: ray-test

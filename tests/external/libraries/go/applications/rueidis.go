@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/redis/rueidis"
+	"github.com/redis/rueidis/rueidislock"
+)
+
+func rueidisChecks() checks {
+	ctx := context.Background()
+	options := must(rueidis.ParseURL(redisURL))
+	lockOptions := rueidislock.LockerOption{ClientOption: options}
+	if followsRecipes {
+		options.ConnWriteTimeout = longTimeout
+		lockOptions = rueidislock.LockerOption{ClientOption: options, NoLoopTracking: true, TryNextAfter: time.Second}
+	}
+	reader := must(rueidis.NewClient(options))
+	writer := must(rueidis.NewClient(options))
+	lockers := []rueidislock.Locker{must(rueidislock.NewLocker(lockOptions)), must(rueidislock.NewLocker(lockOptions))}
+
+	return checks{
+		"shared-connection": func(round int) error {
+			key := fmt.Sprintf("rueidis:counter:%d", round)
+			if err := inParallel(20, func(int) error { return writer.Do(ctx, writer.B().Incr().Key(key).Build()).Error() }); err != nil {
+				return err
+			}
+			sum, err := writer.Do(ctx, writer.B().Get().Key(key).Build()).AsInt64()
+			expect(err != nil || sum == 20, "20 increments of %s gave %d", key, sum)
+			return err
+		},
+		"cache": func(round int) error {
+			value := strconv.Itoa(round)
+			if err := writer.Do(ctx, writer.B().Set().Key("rueidis:cached").Value(value).Build()).Error(); err != nil {
+				return err
+			}
+			return eventually("rueidis to cache "+value, func() (bool, error) {
+				reply := reader.DoCache(ctx, reader.B().Get().Key("rueidis:cached").Cache(), time.Hour)
+				cached, err := reply.ToString()
+				return cached == value && reply.IsCacheHit(), err
+			})
+		},
+		"lock": func(round int) error {
+			var locked room
+			name := fmt.Sprintf("lock-%d", round)
+			return inParallel(len(lockers), func(worker int) error {
+				held, release, err := lockers[worker].WithContext(ctx, name)
+				if err != nil {
+					return err
+				}
+				defer release()
+				// The library ends this context once it cannot vouch for the lock.
+				if held.Err() == nil {
+					locked.visit("rueidis's " + name)
+				}
+				return nil
+			})
+		},
+	}
+}
