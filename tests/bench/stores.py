@@ -163,12 +163,12 @@ class ApexKV(Store):
 class Redis(Store):
     """A primary, which is the first node, and its replicas. Each syncs its append-only file after every batch of writes."""
 
-    def __init__(self, scratch: Scratch, replicas: int, environment: Mapping[str, str] | None = None) -> None:
+    def __init__(self, scratch: Scratch, replicas: int, environment: Mapping[str, str] | None = None, more_flags: Sequence[str] = ()) -> None:
         super().__init__(scratch)
         self.ports = [scratch.port() for _ in range(1 + replicas)]
         for port in self.ports:
             flags = ["--bind", HOST, "--port", port, "--dir", scratch.new_folder("redis"), "--save", ""]
-            flags += ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", 0]
+            flags += ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", 0, *more_flags]
             flags += ["--replicaof", HOST, self.ports[0]] if self.nodes else []
             self.nodes.append(scratch.start(["redis-server", *flags], environment))
             scratch.wait_for("Redis", lambda: info(self.ports[len(self.nodes) - 1]))

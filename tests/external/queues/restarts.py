@@ -119,10 +119,7 @@ def restart_all(title: str, store: Deployment | RedisWithSentinel, workload: Wor
         store.restart(node, kills)
         seconds = time.time() - began
         workload.flow(PAUSE_SECONDS)
-        next_restart = started + (restart + 1) * options.period
-        while time.monotonic() < next_restart:
-            workload.supervise()
-            time.sleep(0.05)
+        workload.wait(started + (restart + 1) * options.period - time.monotonic())
         time.sleep(chance.random())
         errors = {app.name: len(app.journal.errors) for app in workload.applications if app.journal.errors}
         with (store.scratch.folder / "restarts.log").open("a") as log:

@@ -25,6 +25,8 @@ The first seven parts are the default, and `make restart-test` runs the parts re
   proxy-soak      like soak, with a proxy for each library. The proxies must not grow either
   cut-off         behind the proxy, and on Redis, while idle workers lose their network for 40 s. Demands that no job is
                   lost. It needs root, nftables and iproute2
+  partitions      behind the proxy, and on Redis with Sentinel, while the primary is cut off from the other servers, but
+                  not from its clients. Demands that ApexKV's clients suffer no harm. It needs the same as cut-off
   proxy-stops     with TLS and a login, while the proxy itself restarts. Demands that no job is lost or repeated
   restarts        behind HAProxy, while all nodes restart in turn. Demands the same as failover, except for the limits
                   of libraries that docs/without-proxy.md lists
@@ -54,6 +56,7 @@ from deployment import Access
 from full import DELETIONS, QUEUES, when_full
 from neighbours import side_by_side
 from outage import through_outages
+from partitions import on_both
 from parts import at_learner, at_voter, compare_speed, with_redelivery
 from processes import Failure, Scratch, output
 from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, behind_proxy, behind_restarting_proxy, on_redis
@@ -90,6 +93,7 @@ PARTS = {
     "soak": Part(soak, [*JOB_QUEUES, "subscriber"]),
     "proxy-soak": Part(partial(soak, is_proxied=True), [*JOB_QUEUES, "subscriber"]),
     "cut-off": Part(cut_off, ["cut-off"]),
+    "partitions": Part(on_both, JOB_QUEUES),
     "proxy-stops": Part(behind_restarting_proxy, [*JOB_QUEUES, *COUNTERS]),
     "restarts": Part(behind_haproxy, [*REDIS_CLIENTS, "grpc"]),
     "restarts-tls": Part(partial(behind_haproxy, access=Access.TLS_AND_LOGIN), [*REDIS_CLIENTS, "grpc"]),
@@ -123,6 +127,7 @@ def parse_flags() -> argparse.Namespace:
     add("--changes", type=count, default=100, help="changes of leader in the parts failover and learner")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
     add("--restarts", type=count, default=30, help="restarts or kills in the last eight parts")
+    add("--cuts", type=count, default=5, help="how often the part partitions cuts the primary off")
     add("--period", type=positive, default=0, help="seconds for each of them, so that these parts last equally long")
     add("--minutes", type=count, default=60, help="the duration of a soak")
     add("--seed", type=int, default=random.randrange(10**6), help="for the timing of the faults")

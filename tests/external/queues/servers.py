@@ -110,8 +110,9 @@ class RedisWithSentinel(Redis):
     With 0.5 s, two Sentinels sometimes promote a replica each, which loses seconds of writes.
     """
 
-    def __init__(self, scratch: Scratch) -> None:
-        super().__init__(scratch, replicas=2, environment=Disks(scratch).environment(0))
+    def __init__(self, scratch: Scratch, dials_from: str = HOST) -> None:
+        flags = ["--bind-source-addr", dials_from, "--replica-announce-ip", HOST]
+        super().__init__(scratch, replicas=2, environment=Disks(scratch).environment(0), more_flags=flags)
         super().wait_ready()
         self.sentinel_ports = [scratch.port() for _ in range(3)]
         for port in self.sentinel_ports:
@@ -119,6 +120,8 @@ class RedisWithSentinel(Redis):
             settings.write_text(
                 f"bind {HOST}\n"
                 f"port {port}\n"
+                f"bind-source-addr {dials_from}\n"
+                f"sentinel announce-ip {HOST}\n"
                 f"sentinel monitor apexkv {HOST} {self.ports[0]} 2\n"
                 "sentinel down-after-milliseconds apexkv 2000\n"
                 "sentinel failover-timeout apexkv 5000\n"

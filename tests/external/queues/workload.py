@@ -160,6 +160,13 @@ class Workload:
         self.wait_for_progress(RECOVERY_SECONDS)
         time.sleep(seconds)
 
+    def wait(self, seconds: float) -> None:
+        """Restarts the workers that exit meanwhile."""
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            self.supervise()
+            time.sleep(0.05)
+
     def backlog(self) -> int:
         self.supervise()
         return sum(len(app.journal.missing_jobs()) for app in self.applications if app.workers and not app.program.subscribes)
