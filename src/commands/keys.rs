@@ -40,10 +40,14 @@ const SCRIPT_SCAN_NAMES_MAX: usize = 7_000;
 const RANDOM_AMONG: usize = 1_000;
 
 pub(super) fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    if args.len() == 2 {
+    if args.len() == 2 && !args[1].is_empty() {
         return txn.write(&[Operation::Delete { key: &args[1] }], one_or_zero);
     }
-    let operations: Vec<_> = distinct(txn, args, 1)?.into_keys().map(|key| Operation::Remove { key }).collect();
+    let keys = distinct(txn, args, 1)?.into_keys().filter(|key| !key.is_empty());
+    let operations: Vec<_> = keys.map(|key| Operation::Remove { key }).collect();
+    if operations.is_empty() {
+        return Ok(Reply::Int(txn.exists_to_change(b"")?.into()));
+    }
     txn.write_bulk(&operations, true, |decided| match decided {
         WriteResult::Written { existed, .. } => Reply::count(existed),
         _ => Reply::count(0),

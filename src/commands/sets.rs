@@ -133,6 +133,7 @@ fn smove<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return contains(&source, txn, name);
     }
     let destination = open(txn, &args[2])?;
+    txn.require_storable(&args[2])?;
     let is_moved = source.collection.remove(txn, MemberKey::new(name).bytes())?;
     if is_moved {
         source.collection.notify_removal(txn, "srem")?;

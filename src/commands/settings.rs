@@ -166,6 +166,16 @@ fn event_classes(value: &[u8]) -> Result<String, &'static str> {
     Ok(classes + &among("KEm"))
 }
 
+/// Names the command after which a library that sets this value at its start gets no error.
+fn needs_admin(setting: &ClusterSetting, value: &[u8]) -> Fault {
+    let is_word = !value.is_empty() && value.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-');
+    let value = if is_word { String::from_utf8_lossy(value) } else { Cow::from("VALUE") };
+    let name = setting.name;
+    Fault::coded(format!(
+        "NOPERM only admins may change this setting; ask one to run `apexkv-client config {name} {value}`"
+    ))
+}
+
 /// Any user may set the value that a setting already has, at any feature level: many libraries do that when they
 /// connect.
 fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -180,10 +190,8 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             changes.push((setting, value));
         }
     }
-    if changes.is_empty() {
-        return Ok(Reply::OK);
-    }
-    let admin = &mut txn.as_admin().map_err(|_| Fault::coded("NOPERM only admins may change this setting"))?;
+    let Some((first, value)) = changes.first() else { return Ok(Reply::OK) };
+    let admin = &mut txn.as_admin().map_err(|_| needs_admin(first, value))?;
     for (setting, _) in &changes {
         admin.require_feature(setting.needs)?;
     }

@@ -244,6 +244,7 @@ pub(super) fn msetex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     };
     for at in pairs.clone().step_by(2) {
         check_key(&args[at], &txn.shared.limits)?;
+        txn.require_storable(&args[at])?;
         if let Some(must_exist) = must_exist
             && txn.get_any(&args[at])?.is_some() != must_exist
         {

@@ -1,4 +1,35 @@
-//! Recognises mistaken input to `--config`: the configuration file of a Redis or an etcd, and cluster settings.
+//! Recognises input that is meant for something else: the arguments and configuration files of Redis and etcd, and
+//! cluster settings.
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// The usual arguments of Redis and etcd, each group with its counterpart in ApexKV.
+const ARGUMENTS: [(&str, &str); 14] = [
+    ("redis-server valkey-server etcd", "leave the program's name out"),
+    ("--port --tls-port", "use `--listen-redis ADDR:PORT`, such as `--listen-redis [::]:6379`"),
+    ("--bind", "use `--listen ADDR`"),
+    (
+        "--requirepass --user --aclfile",
+        "start with `--root-secret-file FILE`, and add a password with `apexkv-client user add default`; for tests \
+         without TLS and a login, use `--insecure`",
+    ),
+    ("--protected-mode", "use `--insecure` to accept other machines without TLS and a login"),
+    ("--appendonly --appendfsync --save --dbfilename", "leave it out, because every write is synced to disk"),
+    ("--dir", "use `--data-dir DIR`"),
+    ("--maxmemory --quota-backend-bytes", "use `--memory SIZE`; values stay on disk, and only keys take memory"),
+    ("--maxclients", "use `--max-connections N`"),
+    ("--loglevel", "use `--log-level LEVEL`"),
+    ("--daemonize --databases", "leave it out; a node stays in the foreground, and has 16 databases"),
+    (
+        "--tls-cert-file --tls-key-file --tls-ca-cert-file --cert-file --key-file --trusted-ca-file",
+        "use `--tls-dir DIR`",
+    ),
+    (
+        "--replicaof --slaveof --cluster-enabled --name --initial-cluster --listen-peer-urls --initial-advertise-peer-urls",
+        "use `--id HOST:PORT` and `--peers HOST:PORT,...`",
+    ),
+    ("--listen-client-urls --advertise-client-urls", "use `--listen-etcd ADDR:PORT`"),
+];
 
 /// A product, its page of the manual, and common settings that ApexKV does not have.
 const PRODUCTS: [(&str, &str, &str); 2] = [
@@ -27,6 +58,29 @@ const CLUSTER_SETTINGS: [&str; 8] = [
     "pubsub-replication",
     "read-only",
 ];
+
+/// If `error` is about an argument of Redis or etcd, returns an error that names ours.
+pub(super) fn explain_argument(error: clap::Error) -> clap::Error {
+    let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg) else { return error };
+    match remedy_for_argument(argument) {
+        Some(remedy) if error.kind() == ErrorKind::UnknownArgument => {
+            let text = format!("unexpected argument '{argument}', which is meant for Redis or etcd: {remedy}\n");
+            clap::Error::raw(ErrorKind::UnknownArgument, text)
+        }
+        _ => error,
+    }
+}
+
+fn remedy_for_argument(argument: &str) -> Option<String> {
+    if let Some((_, remedy)) = ARGUMENTS.iter().find(|(names, _)| names.split(' ').any(|name| name == argument)) {
+        return Some((*remedy).to_owned());
+    }
+    if argument.ends_with(".conf") {
+        return Some("use `--config FILE`, with a file like the one that `apexkv deploy config` prints".to_owned());
+    }
+    let name = argument.strip_prefix("--").filter(|name| CLUSTER_SETTINGS.contains(name))?;
+    Some(format!("run `apexkv-client config {name} VALUE` once the cluster is up"))
+}
 
 /// If `line` starts with the name of a cluster setting, returns the way to change that setting.
 pub(super) fn explain_cluster_setting(line: &str) -> Option<String> {

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `sources` | merges command line, environment, config file and defaults, in this order of precedence |
 //! | `flag_groups` | the private flags: etcd, Redis, limits, access and containers |
-//! | `foreign` | recognises the configuration files of Redis and etcd |
+//! | `foreign` | recognises the arguments and configuration files of Redis and etcd |
 //! | `help` | the layout of `--help` |
 //! | `data_dir` | reads which node a data directory belongs to |
 //! | `own_id` | determines the node's id if `--id` is omitted |

@@ -90,7 +90,9 @@ impl Settings {
     /// Like [`Settings::read`], for a tool whose `command` has the server's flags in addition to its own arguments.
     pub fn read_with(command: &Command, arguments: Vec<OsString>) -> Result<Settings> {
         let command = &with_flag_groups(command.clone());
-        let parse = |command: &Command| input::parse(command, &arguments).unwrap_or_else(|error| error.exit());
+        let parse = |command: &Command| {
+            input::parse(command, &arguments).unwrap_or_else(|error| foreign::explain_argument(error).exit())
+        };
         let (matches, warnings) = parse(command);
         let Some(path) = matches.get_one::<PathBuf>("config") else {
             return Ok(Settings { arguments, matches, file: None, warnings, is_trial: false, setup: None });

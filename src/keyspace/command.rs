@@ -245,14 +245,10 @@ pub(crate) fn wrong_arity(name: &str) -> Fault {
     format!("wrong number of arguments for '{name}' command").into()
 }
 
+/// The empty key passes: it is always absent, and [`Txn::require_storable`] refuses to create it.
 pub(crate) fn check_key(key: &[u8], limits: &Limits) -> Result<(), Fault> {
-    if key.is_empty() || key.len() > limits.key_bytes_max as usize {
-        return Err(format!(
-            "a key has {} bytes; this server takes 1 to {} (--max-key-bytes)",
-            key.len(),
-            limits.key_bytes_max
-        )
-        .into());
+    if key.len() > limits.key_bytes_max as usize {
+        return Err(Fault::key_length(key, limits.key_bytes_max));
     }
     if is_reserved(key) { Err(RESERVED.into()) } else { Ok(()) }
 }

@@ -124,6 +124,7 @@ impl Txn<'_> {
     pub(crate) fn write_at(&mut self, key: &[u8], offset: usize, bytes: &[u8]) -> Result<(), Stop> {
         let entry = self.get(key)?;
         self.require_write(key)?;
+        self.require_storable(key)?;
         let expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
         let length = entry.as_ref().map_or(0, KeyEntry::len).max(offset + bytes.len());
         self.check_length(key, length)?;
@@ -166,6 +167,7 @@ impl Txn<'_> {
     /// much memory for a cache.
     pub(crate) fn move_value(&mut self, from: &[u8], entry: &KeyEntry, to: &[u8], expires_at: u64) -> Result<(), Stop> {
         // Fail before the first change.
+        self.require_storable(to)?;
         self.stored_key(to)?;
         let length = entry.len();
         // Most keys that get their first TTL get no second one.

@@ -433,7 +433,8 @@ impl<'t> Txn<'t> {
     /// Returns the key under which a name of the current database is stored.
     pub(crate) fn stored_key<'k>(&self, name: &'k [u8]) -> Result<Cow<'k, [u8]>, Stop> {
         if self.database == 0 {
-            return Ok(name.into());
+            // No stored key is empty. The empty name of another database is just as absent.
+            return Ok(if name.is_empty() { database_key(1, name) } else { name.into() });
         }
         self.require_feature(Feature::Collections)?;
         let key = database_key(self.database, name);
@@ -488,6 +489,11 @@ impl<'t> Txn<'t> {
     pub(super) fn require_write(&self, key: &[u8]) -> Result<(), Stop> {
         self.require(Need::Write(key))?;
         if self.is_probe { Err(Stop::NeedsExecutor) } else { Ok(()) }
+    }
+
+    /// Fails for the empty key. A command that changes another key first must call this before that change.
+    pub(crate) fn require_storable(&self, key: &[u8]) -> Result<(), Stop> {
+        if key.is_empty() { Err(Fault::key_length(key, self.shared.limits.key_bytes_max).into()) } else { Ok(()) }
     }
 
     pub(crate) fn require(&self, need: Need<'_>) -> Result<(), Stop> {
@@ -553,7 +559,7 @@ impl<'t> Txn<'t> {
         for key in keys {
             self.require(Need::Read(key))?;
         }
-        let (index, mut entries) = if self.database == 0 {
+        let (index, mut entries) = if self.database == 0 && keys.iter().all(|key| !key.is_empty()) {
             self.view.get_all(keys)?
         } else {
             let stored: Vec<_> = keys.iter().map(|key| self.stored_key(key)).collect::<Result<_, _>>()?;
@@ -644,6 +650,7 @@ impl<'t> Txn<'t> {
 
     pub(super) fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
         self.require_write(key)?;
+        self.require_storable(key)?;
         // A receipt has an item of any allowed size, and its key.
         if !value.kind.is_collection() && !key.starts_with(RECEIPTS) {
             self.check_length(key, value.bytes.len())?;
@@ -660,6 +667,9 @@ impl<'t> Txn<'t> {
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Result<(), Stop> {
         self.require_write(key)?;
+        if key.is_empty() {
+            return Ok(());
+        }
         self.view.put(&self.stored_key(key)?, None)
     }
 
@@ -737,6 +747,7 @@ impl<'t> Txn<'t> {
             if !is_unconditional {
                 self.require(Need::Read(operation.key()))?;
             }
+            self.require_storable(operation.key())?;
             let Some(change) = operation.change() else { continue };
             self.require_write(operation.key())?;
             // Arguments built by a script have not passed the parser's length check.

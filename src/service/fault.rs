@@ -63,6 +63,10 @@ impl Fault {
     pub(crate) const LEASE_GONE: Fault =
         Fault::constant(FaultKind::LeaseGone, "the lease has expired, was revoked or never existed; grant a new one");
 
+    pub(crate) fn key_length(key: &[u8], bytes_max: u32) -> Fault {
+        format!("a key has {} bytes; this server takes 1 to {bytes_max} (--max-key-bytes)", key.len()).into()
+    }
+
     pub(crate) fn confined_to(database: u8) -> Fault {
         let text = format!("this user is confined to database {database}; SELECT it, or end the URL with /{database}");
         Fault::new(FaultKind::Forbidden { is_channel: false }, text)

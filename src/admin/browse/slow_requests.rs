@@ -5,7 +5,7 @@ use crate::admin::browse::reader::{Reader, ViewResult};
 use crate::admin::browse::text::escape;
 use crate::replica::permissions::Permissions;
 use crate::runtime::slow::{self, ClientLabel, SlowEntry};
-use crate::service::activity::slow_commands::SlowCommand;
+use crate::service::activity::slow_commands::{SlowCommand, requests_beside};
 use crate::service::scripts::holdups::Run;
 use crate::storage::files::reserved::PREFIX;
 use apexkv_client::user::Need;
@@ -17,8 +17,9 @@ const ARGUMENTS_MAX: usize = 4;
 
 pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
     let is_admin = reader.access.include(Need::Admin);
-    let mut rows = Vec::new();
-    for entry in slow::recent() {
+    let runs = reader.shared.filter(|_| is_admin).map(|shared| shared.slow_commands.recent()).unwrap_or_default();
+    let mut rows: Vec<_> = runs.iter().map(run_row).collect();
+    for entry in requests_beside(&runs) {
         let mut row = redacted(&entry, reader.access);
         row["id"] = json!(entry.id);
         row["us"] = json!(entry.took.as_micros() as u64);
@@ -27,9 +28,6 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
             row["client"] = json!(client_text(&entry.client));
         }
         rows.push(row);
-    }
-    if is_admin && let Some(shared) = reader.shared {
-        rows.extend(shared.slow_commands.recent().iter().map(run_row));
     }
     rows.sort_by_key(|row| Reverse(row["id"].as_u64()));
     if let Some(run) = reader.shared.filter(|_| is_admin).and_then(|shared| shared.holdups.long_run(Instant::now())) {

@@ -138,6 +138,7 @@ fn move_item(txn: &mut Txn<'_>, args: &Args<'_>, from: End, to: End) -> CommandR
     let source = List::open(txn, &args[1])?;
     let Some(item) = source.outermost(txn, from)? else { return Ok(Reply::Nil) };
     let destination = List::open(txn, &args[2])?;
+    txn.require_storable(&args[2])?;
     let value = item.value(txn)?;
     source.0.remove(txn, item.key())?;
     destination.push(txn, to, [value.clone()])?;

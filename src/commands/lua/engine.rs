@@ -105,7 +105,9 @@ fn with_engine<T>(act: impl FnOnce(&LuaEngine) -> T) -> T {
     ENGINE.with_borrow_mut(|engine| {
         let engine =
             engine.get_or_insert_with(|| LuaEngine::new(HookSchedule::default()).expect("Lua starts with its prelude"));
-        act(engine)
+        let result = act(engine);
+        engine.heap_share.set(engine.lua.used_memory());
+        result
     })
 }
 
@@ -125,6 +127,7 @@ pub(super) struct LuaEngine {
     compiled: RefCell<HashMap<String, RegistryKey>>,
     compiled_bytes: Cell<usize>,
     instances: Instances,
+    heap_share: memory::HeapShare,
 }
 
 impl LuaEngine {
@@ -174,6 +177,7 @@ impl LuaEngine {
             compiled: RefCell::default(),
             compiled_bytes: Cell::new(0),
             instances: Instances::default(),
+            heap_share: memory::HeapShare::default(),
         })
     }
 

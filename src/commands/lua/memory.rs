@@ -1,8 +1,11 @@
-//! Turns a script's failed allocations into the memory error, with `c/memory.c`, and runs Lua's collector.
+//! Turns a script's failed allocations into the memory error, with `c/memory.c`, runs Lua's collector, and counts
+//! the heaps of all interpreters.
 
 #![allow(unsafe_code)]
 
 use mlua::{Error, Lua, Result, ffi};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Lua's out-of-memory error.
 pub(super) const NO_MEMORY: &str = "not enough memory";
@@ -12,6 +15,30 @@ unsafe extern "C" {
     safe fn apexkv_lua_admit(bytes: usize) -> bool;
     safe fn apexkv_lua_has_refused() -> bool;
     safe fn apexkv_lua_forget_allocations();
+}
+
+static HEAP_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// Returns the memory that the interpreters of this process held after their last runs.
+pub(crate) fn heap_bytes() -> usize {
+    HEAP_BYTES.load(Relaxed)
+}
+
+/// One interpreter's part of [`heap_bytes`].
+#[derive(Default)]
+pub(super) struct HeapShare(usize);
+
+impl HeapShare {
+    pub(super) fn set(&mut self, bytes: usize) {
+        HEAP_BYTES.fetch_add(bytes.wrapping_sub(self.0), Relaxed);
+        self.0 = bytes;
+    }
+}
+
+impl Drop for HeapShare {
+    fn drop(&mut self) {
+        self.set(0);
+    }
 }
 
 /// The error that ends a script for lack of memory. No script can catch it.

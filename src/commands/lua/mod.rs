@@ -25,6 +25,7 @@ mod watchdog;
 pub(crate) use engine::{Invocation, ScriptStop, call_function, check, has_instance, run, run_library};
 pub(crate) use host::{FixedHost, ScriptHost};
 pub(crate) use instances::InstanceKey;
+pub(crate) use memory::heap_bytes;
 
 #[cfg(test)]
 mod tests;

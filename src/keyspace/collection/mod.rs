@@ -251,6 +251,7 @@ impl Collection<'_> {
             key.len() <= ELEMENT_KEY_BYTES_MAX && key.first() < Some(&u8::MAX),
             "commands choose valid keys for elements"
         );
+        txn.require_storable(self.name)?;
         txn.check_length(self.name, value.len())?;
         let existed = self.change(txn, key, Some(value))?;
         Ok(!existed)
@@ -264,6 +265,9 @@ impl Collection<'_> {
     /// Removes all elements, in constant time. If the command adds some again, the TTL is kept.
     pub(crate) fn clear(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
         txn.require_write(self.name)?;
+        if self.name.is_empty() {
+            return Ok(());
+        }
         txn.view.put(&self.stored_key, None)
     }
 

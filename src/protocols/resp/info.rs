@@ -2,6 +2,7 @@
 //!
 //! `NOLEADER` in `errorstats` also counts requests that the node then sent again.
 
+use crate::commands::lua;
 use crate::commands::settings::{EVICTION_POLICY, READ_ONLY};
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
@@ -118,15 +119,25 @@ fn memory(context: &Context<'_>) -> String {
     let index_limit = context.metrics.index_limit_bytes.get();
     let with_full_index = (used.max(1) as f64 / index.max(1) as f64 * index_limit as f64) as u64;
     let with_full_disk = used.saturating_add(free_disk_bytes(context));
+    let resident = resident_kib.unwrap_or(0_u64) * 1024;
+    let peak = used.max(space.data_bytes_peak.load(Relaxed));
     let sizes = [
         ("used_memory", used),
-        ("used_memory_rss", resident_kib.unwrap_or(0_u64) * 1024),
-        ("used_memory_peak", used.max(space.data_bytes_peak.load(Relaxed))),
+        ("used_memory_rss", resident),
+        ("used_memory_peak", peak),
+        ("used_memory_lua", lua::heap_bytes() as u64),
         ("maxmemory", with_full_index.min(with_full_disk).min(i64::MAX as u64)),
     ];
     let lines = sizes
         .map(|(name, bytes)| format!("{name}:{bytes}\r\n{name}_human:{:.2}M\r\n", bytes as f64 / f64::from(1 << 20)));
-    format!("{}maxmemory_policy:{}\r\n", lines.concat(), EVICTION_POLICY.applied(context.values, context.shared))
+    let peak_percent = 100.0 * used.max(1) as f64 / peak.max(1) as f64;
+    let resident_ratio = resident as f64 / used.max(1) as f64;
+    let policy = EVICTION_POLICY.applied(context.values, context.shared);
+    format!(
+        "{}used_memory_peak_perc:{peak_percent:.2}%\r\nmem_fragmentation_ratio:{resident_ratio:.2}\r\n\
+         maxmemory_policy:{policy}\r\n",
+        lines.concat()
+    )
 }
 
 /// The space that a majority of the disks has left for producers.

@@ -14,7 +14,7 @@ use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::state::{RespState, require_admin};
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::runtime::slow::{self, SlowEntry, SlowRequestKind};
-use crate::service::activity::slow_commands::SlowCommand;
+use crate::service::activity::slow_commands::{SlowCommand, requests_beside};
 use crate::service::replies::reply::Reply;
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering::Relaxed;
@@ -59,7 +59,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
 /// Returns the newest entry first.
 fn entries_from(first_id: u64, context: &Context<'_>) -> impl Iterator<Item = SlowCommand> + use<> {
     let mut entries = context.shared.slow_commands.recent();
-    entries.extend(slow::recent().into_iter().filter(|entry| entry.id >= first_id).map(as_command));
+    entries.extend(requests_beside(&entries).into_iter().filter(|entry| entry.id >= first_id).map(as_command));
     entries.sort_unstable_by_key(|entry| Reverse(entry.id));
     entries.into_iter().take(slow::KEPT_MAX)
 }

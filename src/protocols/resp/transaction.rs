@@ -104,7 +104,8 @@ pub(super) fn watch(state: &mut RespState, context: &Context<'_>, args: &Args<'_
 /// Returns the distinct keys of a WATCH that are not watched yet, or enough of them to exceed the limit.
 fn new_keys<'a>(watched: &[WatchedKey], args: &'a Args<'_>) -> BTreeSet<&'a [u8]> {
     let mut keys = BTreeSet::new();
-    for key in args.from(1) {
+    // The empty key never changes.
+    for key in args.from(1).filter(|key| !key.is_empty()) {
         keys.insert(key);
         if keys.len() > WATCHED_KEYS_MAX {
             return keys;

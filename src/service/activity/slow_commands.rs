@@ -1,6 +1,6 @@
 //! The commands that ran for long on this node. [`crate::runtime::slow`] has the requests that waited for long.
 
-use crate::runtime::slow::{self, ClientLabel, KEPT_MAX};
+use crate::runtime::slow::{self, ClientLabel, KEPT_MAX, SlowEntry};
 use crate::service::activity::shown::{ShownLimits, shown};
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
@@ -22,6 +22,17 @@ pub(crate) struct SlowCommand {
     pub(crate) args: Vec<Vec<u8>>,
     pub(crate) client: ClientLabel,
     pub(crate) user: Option<String>,
+}
+
+/// Returns the slow requests, except for those that spent most of their time in one of `runs`, which stands for them.
+pub(crate) fn requests_beside(runs: &[SlowCommand]) -> Vec<SlowEntry> {
+    let explains = |run: &SlowCommand, request: &SlowEntry| {
+        let is_within = request.at.duration_since(run.at).is_ok_and(|since| since + run.took / 2 <= request.took);
+        is_within && 2 * run.took >= request.took && run.client.address == request.client.address
+    };
+    let mut requests = slow::recent();
+    requests.retain(|request| !runs.iter().any(|run| explains(run, request)));
+    requests
 }
 
 pub(crate) struct SlowCommands {

@@ -22,6 +22,7 @@
 //! | `listings` | scripts and transactions that list keys, under steady writes |
 //! | `flushes`, `refusals` | a flush beside writers; pipelines on a full node |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
+//! | `empty_key` | every command with the empty key |
 //! | `notifications` | keyspace notifications: classes, databases, permissions, leader changes |
 //! | `tools` | the counters of INFO |
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
@@ -52,6 +53,7 @@ mod collections;
 mod coordination;
 mod count;
 mod databases;
+mod empty_key;
 mod eviction;
 mod expiry;
 mod field_ttls;

@@ -18,6 +18,26 @@ fn stat(redis: &mut Redis, name: &str) -> u64 {
 }
 
 #[test]
+fn info_has_the_memory_fields_that_asynq_and_hangfire_read() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let mut redis = cluster.nodes[0].redis();
+    let number = |fields: &BTreeMap<String, String>, name: &str| -> f64 {
+        fields[name].trim_end_matches('%').parse().expect("a number")
+    };
+    redis.run("EVAL return(1) 0");
+    let before = info(&mut redis, "memory");
+    redis.run(&format!("EVAL return(#'{}') 0", "x".repeat(200_000)));
+    redis.run("SETRANGE large 900000 x");
+    let after = info(&mut redis, "memory");
+    assert!(number(&after, "used_memory_lua") >= number(&before, "used_memory_lua") + 150_000.0, "{after:?}");
+    let used = number(&after, "used_memory");
+    let percent = 100.0 * used / number(&after, "used_memory_peak");
+    assert!((number(&after, "used_memory_peak_perc") - percent).abs() < 0.01, "{after:?}");
+    let ratio = number(&after, "used_memory_rss") / used;
+    assert!((number(&after, "mem_fragmentation_ratio") - ratio).abs() < 0.01, "{after:?}");
+}
+
+#[test]
 fn info_counts_commands_hits_misses_expired_keys_and_the_keys_of_each_database() {
     let cluster = Cluster::for_redis(1, &[]);
     let mut redis = cluster.nodes[0].redis();

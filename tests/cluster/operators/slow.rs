@@ -81,6 +81,22 @@ fn a_read_that_waits_for_a_majority_says_so() {
 }
 
 #[test]
+fn a_slow_script_appears_once_and_so_does_a_request_that_has_waited() {
+    let cluster = Cluster::for_redis(1, &["--slow", "1us", "--browse"]);
+    let node = &cluster.nodes[0];
+    let mut redis = node.redis();
+    let script = "local sum = 0 for i = 1, 5e7 do sum = sum + i end";
+    redis.value(vec!["EVAL".into(), script.into(), "0".into()]);
+    redis.run("SET last 1");
+    let commands = wait_for("the last request", TIMEOUT, || {
+        let view: Value = serde_json::from_str(&node.http_get("/browse/slow").1).ok()?;
+        let commands: Vec<_> = view["rows"].as_array()?.iter().map(|row| row["command"].to_string()).collect();
+        commands.contains(&"\"SET\"".to_owned()).then_some(commands)
+    });
+    assert_eq!(commands.iter().filter(|command| command.starts_with("\"EVAL")).count(), 1, "{commands:?}");
+}
+
+#[test]
 fn one_view_names_the_command_and_the_client_of_each_slow_request() {
     let cluster = Cluster::for_redis(3, &["--slow", "1us", "--browse"]);
     let [leader, follower] = leader_and_follower(&cluster);
