@@ -432,9 +432,14 @@ impl<'t> Txn<'t> {
 
     /// Returns the key under which a name of the current database is stored.
     pub(crate) fn stored_key<'k>(&self, name: &'k [u8]) -> Result<Cow<'k, [u8]>, Stop> {
+        // No stored key is empty. The empty name of another database is just as absent.
+        if name.is_empty() && self.database == 0 { Ok(database_key(1, name)) } else { self.stored_bound(name) }
+    }
+
+    /// Like [`Txn::stored_key`], for a prefix or a cursor. An empty one stands for the start of the current database.
+    fn stored_bound<'k>(&self, name: &'k [u8]) -> Result<Cow<'k, [u8]>, Stop> {
         if self.database == 0 {
-            // No stored key is empty. The empty name of another database is just as absent.
-            return Ok(if name.is_empty() { database_key(1, name) } else { name.into() });
+            return Ok(name.into());
         }
         self.require_feature(Feature::Collections)?;
         let key = database_key(self.database, name);
@@ -784,8 +789,8 @@ impl<'t> Txn<'t> {
             self.note_listing(prefix)?;
             return self.view.names(prefix, after, limit, copy);
         }
-        let stored_prefix = self.stored_key(prefix)?;
-        let stored_after = self.stored_key(after)?;
+        let stored_prefix = self.stored_bound(prefix)?;
+        let stored_after = self.stored_bound(after)?;
         self.note_listing(&stored_prefix)?;
         let name_start = stored_prefix.len() - prefix.len();
         self.view.names(&stored_prefix, &stored_after, limit, &mut |key| copy(&key[name_start..]))
@@ -795,13 +800,13 @@ impl<'t> Txn<'t> {
     /// transaction's own changes.
     pub(crate) fn count_after(&self, prefix: &[u8], after: &[u8]) -> Result<u64, Stop> {
         self.require(Need::ReadAll(prefix))?;
-        self.view.count_after(&self.stored_key(prefix)?, &self.stored_key(after)?)
+        self.view.count_after(&self.stored_bound(prefix)?, &self.stored_bound(after)?)
     }
 
     /// Returns the greatest name, which is empty if there is none. The result is not validated.
     pub(crate) fn last_name(&self) -> Result<Box<[u8]>, Stop> {
         self.require(Need::ReadAll(&[]))?;
-        let prefix = self.stored_key(&[])?;
+        let prefix = self.stored_bound(&[])?;
         Ok(self.view.last_key(&prefix)?.map_or_else(Box::default, |key| key[prefix.len()..].into()))
     }
 
@@ -815,7 +820,7 @@ impl<'t> Txn<'t> {
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
         self.require_own_database()?;
-        let stored_prefix = self.stored_key(&[])?;
+        let stored_prefix = self.stored_bound(&[])?;
         self.note_listing(&stored_prefix)?;
         self.view.count(self.database)
     }

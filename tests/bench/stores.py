@@ -163,7 +163,9 @@ class ApexKV(Store):
 class Redis(Store):
     """A primary, which is the first node, and its replicas. Each syncs its append-only file after every batch of writes."""
 
-    def __init__(self, scratch: Scratch, replicas: int, environment: Mapping[str, str] | None = None, more_flags: Sequence[str] = ()) -> None:
+    def __init__(
+        self, scratch: Scratch, replicas: int, environment: Mapping[str, str] | None = None, more_flags: Sequence[str] = ()
+    ) -> None:
         super().__init__(scratch)
         self.ports = [scratch.port() for _ in range(1 + replicas)]
         for port in self.ports:

@@ -4,6 +4,7 @@
   speed      GET, LPUSH and BullMQ, in pairs with the manual's HAProxy before a follower of the same cluster
   pause      100 busy connections, while the leader is killed
   pause-tls  the same with 2,000 connections, TLS, a login, and nodes with --memory 1GiB
+  pause-open the same without TLS and a login, which shows their share
   memory     an idle proxy with TLS
 
 A missed target gets the mark "!". The exit code is 1 if a client has seen an error.
@@ -218,6 +219,7 @@ def main() -> None:
         "memory": memory,
         "pause": partial(pause, connections=100, access=Access.OPEN, flags=[], target=0.2),
         "pause-tls": partial(pause, connections=2000, access=Access.TLS_AND_LOGIN, flags=["--memory", "1GiB"], target=4),
+        "pause-open": partial(pause, connections=2000, access=Access.OPEN, flags=["--memory", "1GiB"], target=4),
     }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--new", type=folder, required=True, metavar="DIR", help="folder of the apexkv and apexkv-client to measure")

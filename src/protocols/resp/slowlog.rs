@@ -47,7 +47,8 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         }
         ("LEN", 2) => Reply::count(entries()?.count()),
         ("RESET", 2) => {
-            first_id.fetch_max(entries()?.next().map_or(0, |latest| latest.id + 1), Relaxed);
+            require_admin(context)?;
+            first_id.fetch_max(slow::next_id(), Relaxed);
             context.shared.slow_commands.clear();
             Reply::OK
         }

@@ -148,7 +148,8 @@ pub(super) fn run_watch(
 ) -> Result<(), Closed> {
     // The keys were reserved when the command was decoded.
     audit::extend(call.args.working_memory());
-    let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
+    let mut keys: Vec<Box<[u8]>> =
+        new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
     let database = call.args.database;
     let principal = client.session.caller.principal();
     let outcome = state.call(client, call, &principal)?;
@@ -156,6 +157,9 @@ pub(super) fn run_watch(
     if since.is_none() {
         for watched in &mut state.transaction.watched {
             watched.since = None;
+        }
+        if keys.is_empty() && state.transaction.watched.is_empty() {
+            keys.push(Box::default());
         }
     }
     state.remote.note_watch(state.transaction.watched.len(), state.transaction.watched.len() + keys.len());

@@ -24,14 +24,14 @@ pub(crate) struct SlowCommand {
     pub(crate) user: Option<String>,
 }
 
-/// Returns the slow requests, except for those that spent most of their time in one of `runs`, which stands for them.
+/// Returns the slow requests, except for successful ones that spent most of their time in one of `runs`.
 pub(crate) fn requests_beside(runs: &[SlowCommand]) -> Vec<SlowEntry> {
     let explains = |run: &SlowCommand, request: &SlowEntry| {
         let is_within = request.at.duration_since(run.at).is_ok_and(|since| since + run.took / 2 <= request.took);
         is_within && 2 * run.took >= request.took && run.client.address == request.client.address
     };
     let mut requests = slow::recent();
-    requests.retain(|request| !runs.iter().any(|run| explains(run, request)));
+    requests.retain(|request| request.request.failure.is_some() || !runs.iter().any(|run| explains(run, request)));
     requests
 }
 

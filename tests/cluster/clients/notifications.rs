@@ -78,6 +78,12 @@ fn a_subscriber_gets_only_the_events_of_keys_that_it_may_read() {
             "PUBLISH __keyevent@0__:del own:a",
         ]);
         assert!(refusals.iter().all(|reply| reply.is_error("NOPERM")), "{refusals:?}");
+        assert!(
+            format!("{:?}", refusals[0]).contains("apexkv-client config notify-keyspace-events AK"),
+            "{refusals:?}"
+        );
+        assert!(reader.value(vec!["WATCH".into(), Vec::new()]).is_error());
+        assert_eq!(reader.transact(&["PING"]), Reply::Nil, "a refused WATCH voids the transaction");
         subscribers.push(subscribed_to_all(reader));
     }
     let mut by_name = log_in(&cluster.nodes[(leader + 1) % 3], "reader", SECRET);

@@ -94,6 +94,10 @@ fn a_slow_script_appears_once_and_so_does_a_request_that_has_waited() {
         commands.contains(&"\"SET\"".to_owned()).then_some(commands)
     });
     assert_eq!(commands.iter().filter(|command| command.starts_with("\"EVAL")).count(), 1, "{commands:?}");
+    redis.value(vec!["EVAL".into(), script.into(), "0".into()]);
+    run_all(&mut redis, "SET last 2; SLOWLOG RESET");
+    let entries = redis.value(vec!["SLOWLOG".into(), "GET".into()]);
+    assert!(!format!("{entries:?}").contains("several keys"), "{entries:?}");
 }
 
 #[test]

@@ -48,9 +48,8 @@ def go_tests(build: Path, package: Package) -> Path:
         requirements = unfinished / "go.mod"
         requirements.write_text(re.sub(r"^replace \S+ => \.\./\S*$", "", requirements.read_text(), flags=re.MULTILINE))
         unfinished.rename(copy)
-    helper = copy / package.folder / "testserver/test_server.go"
-    if helper.exists():
-        redirect_kubernetes(helper)
+    if package.module.startswith("k8s.io/"):
+        redirect_kubernetes(copy / package.folder / "testserver/test_server.go")
     program = copy / package.folder / "suite.test"
     go(copy / package.folder, "test", "-mod=mod", "-c", "-vet=off", "-o", program)
     return program

@@ -24,6 +24,8 @@ REPORT = "report.json"
 @dataclass(frozen=True)
 class Suite:
     package: Package
+    # So many must pass on the reference. A few tests depend on timing.
+    tests_min: int
     flags: Sequence[str] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
     starts_its_servers: bool = False
@@ -33,13 +35,13 @@ GINKGO = ["-test.run=^TestGinkgoSuite$", "--ginkgo.label-filter=!NonRedisEnterpr
 # These files need further servers, and wait minutes for them.
 GINKGO += ["--ginkgo.no-color", *(f"--ginkgo.skip-file={name}" for name in ("osscluster", "sentinel_test", "ring_test"))]
 SUITES = {
-    "go-redis": Suite(Package("github.com/redis/go-redis/v9@v9.24.0"), GINKGO, {"RE_CLUSTER": "true", "REDIS_VERSION": "7.4"}),
-    "asynq": Suite(Package(ASYNQ)),
-    "asynq-rdb": Suite(Package(ASYNQ, "internal/rdb")),
-    "rueidis": Suite(Package(RUEIDIS), ["-test.run=^TestSingleClientIntegration$"]),
-    "rueidislock": Suite(Package(RUEIDIS, "rueidislock")),
-    "rueidisaside": Suite(Package("github.com/redis/rueidis/rueidisaside@v1.0.74")),
-    "kubernetes": Suite(Package("k8s.io/apiserver@v0.37.2", "pkg/storage/etcd3"), starts_its_servers=True),
+    "go-redis": Suite(Package("github.com/redis/go-redis/v9@v9.24.0"), 530, GINKGO, {"RE_CLUSTER": "true", "REDIS_VERSION": "7.4"}),
+    "asynq": Suite(Package(ASYNQ), 120),
+    "asynq-rdb": Suite(Package(ASYNQ, "internal/rdb"), 120),
+    "rueidis": Suite(Package(RUEIDIS), 1, ["-test.run=^TestSingleClientIntegration$"]),
+    "rueidislock": Suite(Package(RUEIDIS, "rueidislock"), 100),
+    "rueidisaside": Suite(Package("github.com/redis/rueidis/rueidisaside@v1.0.74"), 10),
+    "kubernetes": Suite(Package("k8s.io/apiserver@v0.37.2", "pkg/storage/etcd3"), 450, starts_its_servers=True),
 }
 
 
@@ -99,8 +101,8 @@ def compare(scratch: Scratch, name: str, program: Path, options: Namespace) -> b
     expected = on_reference(scratch, suite, program, options.build / f"{name}-reference.log", options)
     scratch.kill_all()
     passing = [test for test, passed in expected.items() if passed]
-    if not passing:
-        raise Failure(f"no test of {name} passes on the reference; see the logs in {options.build}")
+    if len(passing) < suite.tests_min:
+        raise Failure(f"only {len(passing)} tests of {name} pass on the reference; see the logs in {options.build}")
     found = on_apexkv(scratch, suite, program, log, options)
     differing = [test for test in passing if not found.get(test)]
     patterns = known_differences(name)

@@ -110,7 +110,7 @@ def end_example(terminal: Terminal, home: Path) -> None:
 
 def compare_archive(terminal: Terminal) -> None:
     # The two exports would show this key's TTL at different moments.
-    assert eventually(lambda: terminal.run("""apexkv-client export bull:numbered:stalled-check | grep -c '"key"'""").text == "0")
+    assert eventually(lambda: terminal.run("""apexkv-client export bull:numbered:stalled-check 2>&1 | grep -c '"key"'""").text == "0")
     cluster = "apexkv-client export bull:numbered: > cluster.json"
     archive = "apexkv export /var/lib/apexkv-archive bull:numbered: > archive.json"
     compare = """grep -c '"key"' cluster.json && cmp <(grep '"key"' cluster.json) <(grep '"key"' archive.json)"""

@@ -86,16 +86,17 @@ func (client etcdApplication) lease() func(int) error {
 	}
 	return func(round int) error {
 		brief := fmt.Sprintf("/go/brief/%d", round)
-		_, err := retry(func(ctx context.Context) (*etcd.PutResponse, error) {
+		stored, err := retry(func(ctx context.Context) (*etcd.TxnResponse, error) {
 			lease, err := client.Grant(ctx, 2)
 			if err != nil {
 				return nil, err
 			}
-			return client.Put(ctx, brief, "", etcd.WithLease(lease.ID))
+			return client.Txn(ctx).Then(etcd.OpPut(brief, "", etcd.WithLease(lease.ID)), etcd.OpGet(brief)).Commit()
 		})
 		if err != nil {
 			return err
 		}
+		expect(stored.Responses[1].GetResponseRange().Count == 1, "%s was not stored", brief)
 		err = eventually(brief+" to expire", func() (bool, error) {
 			isPresent, err := exists(brief)
 			return !isPresent, err

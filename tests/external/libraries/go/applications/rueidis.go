@@ -47,16 +47,19 @@ func rueidisChecks() checks {
 			var locked room
 			name := fmt.Sprintf("lock-%d", round)
 			return inParallel(len(lockers), func(worker int) error {
-				held, release, err := lockers[worker].WithContext(ctx, name)
-				if err != nil {
-					return err
-				}
-				defer release()
-				// The library ends this context once it cannot vouch for the lock.
-				if held.Err() == nil {
+				return eventually("rueidis's "+name, func() (bool, error) {
+					held, release, err := lockers[worker].WithContext(ctx, name)
+					if err != nil {
+						return false, err
+					}
+					defer release()
+					// The library ends this context once it cannot vouch for the lock.
+					if held.Err() != nil {
+						return false, nil
+					}
 					locked.visit("rueidis's " + name)
-				}
-				return nil
+					return true, nil
+				})
 			})
 		},
 	}

@@ -13,6 +13,7 @@ import io.etcd.jetcd.ClientBuilder;
 import io.etcd.jetcd.op.Cmp;
 import io.etcd.jetcd.op.CmpTarget;
 import io.etcd.jetcd.op.Op;
+import io.etcd.jetcd.options.GetOption;
 import io.etcd.jetcd.options.PutOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.support.Observers;
@@ -88,7 +89,11 @@ public final class Application {
     private CompletableFuture<Long> putWithLease(String key, int seconds) {
         return client.getLeaseClient().grant(seconds).thenCompose(lease -> {
             PutOption leased = PutOption.builder().withLeaseId(lease.getID()).build();
-            return client.getKVClient().put(bytes(key), bytes(""), leased).thenApply(reply -> lease.getID());
+            Op[] putAndGet = {Op.put(bytes(key), bytes(""), leased), Op.get(bytes(key), GetOption.DEFAULT)};
+            return client.getKVClient().txn().Then(putAndGet).commit().thenApply(reply -> {
+                expect(reply.getGetResponses().get(0).getCount() == 1, key + " was not stored");
+                return lease.getID();
+            });
         });
     }
 
