@@ -235,7 +235,7 @@ pub struct Flags {
         env = "APEXKV_MAX_VALUE_BYTES"
     )]
     pub max_value_bytes: u64,
-    /// Maximum memory for the key index; above it, commands that store values get BUSY [default: 60 % of the memory]
+    /// Maximum memory for the key index; above it, commands that store values are refused [default: 60 % of the memory]
     ///
     /// The default follows the least of the machine's memory, the cgroup's limit and --memory. The index stops growing
     /// earlier if a voter runs short of memory.

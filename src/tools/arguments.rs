@@ -7,6 +7,7 @@ use super::proxy::ProxyArguments;
 use super::times::{self, TypedTime, Until};
 use crate::config::Flags;
 use crate::config::flag_groups::FlagGroups;
+use crate::storage::files::reserved::DATABASE_COUNT;
 use clap::{Args, Parser, Subcommand};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -217,9 +218,12 @@ pub(super) struct OfflineExportArguments {
     /// The directory of a continuous backup, or a backup
     #[arg(value_name = "DIR|FILE")]
     pub(super) source: PathBuf,
-    /// Only the keys with this prefix, in all databases
+    /// Only the keys with this prefix
     #[arg(default_value = "", hide_default_value = true)]
     pub(super) prefix: OsString,
+    /// Only the keys of this Redis database, and no functions [default: all databases]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..i64::from(DATABASE_COUNT)))]
+    pub(super) database: Option<u8>,
     #[command(flatten)]
     pub(super) point: PointArguments,
 }

@@ -20,15 +20,21 @@ use std::collections::HashSet;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
-fn has_prefix(key: &[u8], prefix: &[u8]) -> bool {
-    split_database(key).is_some_and(|(_, name)| name.starts_with(prefix))
+fn is_chosen(key: &[u8], arguments: &OfflineExportArguments) -> bool {
+    split_database(key).is_some_and(|(database, name)| {
+        arguments.database.is_none_or(|chosen| chosen == database) && name.starts_with(arguments.prefix.as_bytes())
+    })
 }
 
-/// Returns the ids of the large collections with this prefix.
-fn collections(backup: &VerifiedBackup, prefix: &[u8], progress: ProgressFn<'_>) -> Result<HashSet<u64>> {
+/// Returns the ids of the large collections that are chosen.
+fn collections(
+    backup: &VerifiedBackup,
+    arguments: &OfflineExportArguments,
+    progress: ProgressFn<'_>,
+) -> Result<HashSet<u64>> {
     let mut ids = HashSet::new();
     backup.each_value(progress, |_, op| {
-        ids.extend(op.typed().filter(|_| has_prefix(op.key(), prefix)).map(|kind| kind.collection));
+        ids.extend(op.typed().filter(|_| is_chosen(op.key(), arguments)).map(|kind| kind.collection));
         Ok(())
     })?;
     Ok(ids)
@@ -40,11 +46,12 @@ pub(super) fn run(arguments: &OfflineExportArguments, output: &mut ToolOutput) -
     let scratch = scratch::create("export")?;
     let (bar, progress) = terminal_bar();
     let mut backup = source.verify(scratch.path(), None, &progress)?;
-    let ids = collections(&backup, prefix, &progress)?;
+    let ids = collections(&backup, arguments, &progress)?;
     bar.suspend(|| age_ttls(&mut backup, &arguments.point, unix_ms()));
     let is_wanted = |key: &[u8]| match split_element(key) {
         Some((id, _)) => ids.contains(&id),
-        None => has_prefix(key, prefix) || key.starts_with(LEASES) || key.starts_with(LIBRARIES) || key == CLOCK,
+        None if key.starts_with(LIBRARIES) => arguments.database.is_none(),
+        None => is_chosen(key, arguments) || key.starts_with(LEASES) || key == CLOCK,
     };
     system::raise_open_files();
     let disk = Arc::new(RealDisk::open(scratch.path())?);

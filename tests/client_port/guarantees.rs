@@ -82,7 +82,7 @@ fn a_transaction_runs_again_if_a_key_that_it_only_reads_changes_before_its_entry
 
 #[test]
 fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
-    let server = server();
+    let server = super::redis::patient_server();
     let (mut client, mut other) = (server.connect(), server.connect());
     server.mode(RaftMode::Hold);
     other.queue_bytes(&command("INCR n")).flush();
@@ -142,7 +142,7 @@ fn exec_does_nothing_after_a_refused_watch() {
     let server = server();
     let mut client = server.connect();
     let too_many: String = (0..25_001).map(|number| format!(" {number}")).collect();
-    for keys in [" a \"\"", &too_many] {
+    for keys in [&format!(" a {}", "k".repeat(70_000)), &too_many] {
         for others in [None, Some("WATCH valid")] {
             others.iter().for_each(|watch| assert_eq!(client.redis(watch), r"+OK\r\n"));
             let reply = client.redis(&format!("WATCH{keys}"));

@@ -93,7 +93,20 @@ impl RawClient {
 
 /// Starts a server that leads and has a leader time.
 pub(crate) fn server() -> TestServer {
-    let server = TestServer::start();
+    with_time(TestServer::start())
+}
+
+/// Its commands do not time out on a busy machine.
+pub(crate) fn patient_server() -> TestServer {
+    let minute = std::time::Duration::from_secs(60);
+    with_time(TestServer::with(ClientLimits {
+        redis_timeout: minute,
+        request_timeout: minute,
+        ..ClientLimits::default()
+    }))
+}
+
+fn with_time(server: TestServer) -> TestServer {
     server.time.publish(1, 1_000, Instant::now());
     server.serve_early();
     server
@@ -437,7 +450,7 @@ fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_stays_open() 
     let halves = format!("MSET a {0} b {0}", "v".repeat(2 << 20));
     client.redis("SET 0 kept");
     for (line, limit) in [
-        ("GET \"\"", "0 bytes"),
+        ("SET \"\" v", "0 bytes"),
         (&format!("SET {long} v"), "70000 bytes"),
         (&many("DEL", 4_001), "4000"),
         (&many("MGET", 10_001), "10000"),

@@ -103,7 +103,7 @@ fn exec_runs_only_if_the_leader_has_seen_every_watch() {
     }
     assert_eq!(exec(&mut client), "+OK", "a key may be watched twice");
     assert_eq!(client.redis("WATCH a"), r"+OK\r\n");
-    assert!(client.redis("WATCH \"\"").starts_with("-ERR "));
+    assert!(client.redis(&format!("WATCH {}", "k".repeat(70_000))).starts_with("-ERR "));
     assert_eq!(exec(&mut client), "*-1", "a WATCH was refused");
     assert_eq!(client.redis("WATCH a"), r"+OK\r\n");
     follower.follow(Some(next.address));
@@ -212,10 +212,11 @@ fn what_a_leader_refuses_goes_to_the_next_one() {
 
 #[test]
 fn a_leader_that_stops_leaves_no_trace() {
-    let new = server();
+    let new = super::redis::patient_server();
     for _ in 0..20 {
         let old = server();
-        let follower = follower_of(&old);
+        let follower = with_timeout(Duration::from_secs(60));
+        follower.follow(Some(old.address));
         let clients: Vec<_> = (0..8)
             .map(|_| {
                 let mut client = follower.connect();

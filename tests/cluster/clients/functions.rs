@@ -46,6 +46,25 @@ fn a_user_calls_with_its_own_rights_and_variables_and_changes_no_library() {
 }
 
 #[test]
+fn an_export_of_one_database_leaves_other_databases_and_libraries_alone() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let redis = &mut cluster.nodes[0].redis();
+    assert_eq!(load(redis, SOURCE), Reply::text("lib"));
+    let long_item = "x".repeat(3_000);
+    for database in [0, 3, 4] {
+        redis.pipeline(&[&format!("SELECT {database}"), "SET key old", &format!("RPUSH jobs {long_item} last")]);
+    }
+    expect(output_of(&mut client(&cluster, &["backup", "file"])), 0, "");
+    redis.pipeline(&["FLUSHALL", "FUNCTION FLUSH", "SET key new"]);
+    let export = expect(tool(&["export", "--database", "3"], &cluster.scratch().join("file")), 0, "exported 2 keys");
+    expect(import(&cluster, export), 0, "imported 2 keys");
+    let replies = redis.pipeline(&["GET key", "FUNCTION LIST", "SELECT 3", "LINDEX jobs 1", "SELECT 0", "DBSIZE"]);
+    let expected =
+        [Reply::text("new"), Reply::texts(&[]), Reply::ok(), Reply::text("last"), Reply::ok(), Reply::Number(0)];
+    assert_eq!(replies, expected);
+}
+
+#[test]
 fn a_flushed_library_comes_back_from_an_export_and_from_a_backup() {
     let cluster = Cluster::for_redis(1, &[]);
     let redis = &mut cluster.nodes[0].redis();

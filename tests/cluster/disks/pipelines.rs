@@ -128,7 +128,7 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
     assert_eq!((refused.code, &report["ok"], &report["damage"][0]["offset"]), (Some(7), &false.into(), &48.into()));
     assert_eq!(shell(&cluster, &format!("apexkv check file --sha256 {}", "0".repeat(64))).code, Some(7));
     assert_eq!(shell(&cluster, &format!("apexkv check old --sha256 {sum}")).code, Some(2));
-    assert!(shell(&cluster, "apexkv restore old $NODE").err.contains("old is a directory"));
+    assert!(shell(&cluster, "apexkv export old").err.contains("old is a directory"));
     assert!(succeeds(&cluster, "cp file ./- && apexkv check -").err.contains("reading the file called -"));
     // Opening this device makes a new terminal.
     for line in ["apexkv backup old - > /dev/ptmx", "apexkv check /dev/stdin < /dev/ptmx"] {

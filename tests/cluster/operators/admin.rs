@@ -162,6 +162,7 @@ fn metrics_follow_the_format_and_count_what_clients_do() {
     let start = Header { cluster: 0, term: 0, index: 0 };
     let Ok(Fetched::OtherCluster(id)) = client.changes_after(&start, &mut Vec::new()) else { panic!("no id is 0") };
     client.report_archive(1, &Header { cluster: id, ..start }, None, 0).expect("the cluster works");
+    client.report_copy(id, std::time::Duration::ZERO).expect("the cluster works");
     let text = cluster.nodes[leader].http_get("/metrics").1;
     let families = self::families(&text);
     for (file, text) in DEPLOYED {

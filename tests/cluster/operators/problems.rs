@@ -80,7 +80,7 @@ fn the_advice_after_a_lost_majority_brings_the_data_back() {
     let advice = wait_problem(&cluster.nodes[0], "majority", "critical");
     assert!(advice.contains(&format!("Missing: {}.", cluster.nodes[1].id)), "{advice}");
     for node in &cluster.nodes {
-        node.wait_logged("`apexkv restore FILE`");
+        node.wait_logged("run `apexkv restore` with these directories");
         let status = node.wait_status("advises a restore", |status| status.text("trouble").contains("apexkv restore"));
         assert!(!status.0.to_string().contains("member replace"), "{}", status.0);
     }

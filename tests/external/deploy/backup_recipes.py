@@ -128,7 +128,7 @@ def export_and_import(machine: Machine) -> None:
 
 
 def undo_accident(machine: Machine) -> None:
-    undo = recipe_line("backup.md", "apexkv export /var/lib/apexkv-archive")
+    undo = recipe_line("backup.md", "apexkv export /var/lib/apexkv-archive").replace("--database 3", "--database 0")
     expect(machine.succeeds(undo), False, "success with an empty archive")
     machine.add_base()
     (base,) = machine.archive.rglob("*.backup")

@@ -29,7 +29,7 @@ def undo_flush(scratch: Scratch, names: Sequence[str], options: Namespace) -> bo
 
     def shell(command: str) -> str:
         settings = f"PATH={shlex.quote(str(options.server.parent))}:$PATH APEXKV_ENDPOINTS={cluster.address(0)}"
-        command = command.replace("/var/lib/apexkv-archive", shlex.quote(str(archive)))
+        command = command.replace("/var/lib/apexkv-archive", shlex.quote(str(archive))).replace("--database 3", "--database 0")
         return output(["bash", "-o", "pipefail", "-c", f"export {settings}; {command}"])
 
     def jobs(event: str) -> set[str]:

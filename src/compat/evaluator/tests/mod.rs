@@ -9,7 +9,7 @@ use crate::evaluator::update::{Answer, State, Update, When};
 use crate::replica::outcome::{ComputeError, Value};
 use crate::replica::permissions::UserRecord;
 use crate::service::limits::OPERATIONS_MAX;
-use crate::storage::files::record::{Change, MAX_OPERATIONS, Operation, check_payload, operations, view};
+use crate::storage::files::record::{Change, MAX_KEY, MAX_OPERATIONS, Operation, check_payload, operations, view};
 use apexkv_client::user::User;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -602,8 +602,8 @@ fn procedures_of_many_users_on_the_same_keys_fill_exactly_one_record() {
 fn what_other_nodes_would_refuse_never_enters_the_log() {
     let mut evaluator = Evaluator::new(100);
     let mut replies = Vec::new();
-    // No protocol lets an empty key through.
-    let procedure = Procedure::new(|keys| keys.put(b"", None).map(|()| Value::Null));
+    // No protocol lets such a long key through.
+    let procedure = Procedure::new(|keys| keys.put(&vec![b'k'; MAX_KEY + 1], None).map(|()| Value::Null));
     evaluator.ask(PendingCommand {
         command: Command::Program(procedure),
         keys: Vec::new(),

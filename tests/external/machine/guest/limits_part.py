@@ -146,7 +146,7 @@ def move_data() -> None:
 
 def add_address_late() -> None:
     """A VPN or a second network card may get its address after network-online.target."""
-    must(f"""printf 'listen-redis = "192.0.2.1:6379"\\ninsecure = true\\n' >> {CONFIG}
+    must(f"""printf 'listen-redis = "192.0.2.1:6379"\\n' >> {CONFIG}
         systemctl stop apexkv
         systemctl start --no-block apexkv""")
     assert unit_logs("192.0.2.1")

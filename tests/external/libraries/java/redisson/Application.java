@@ -88,12 +88,18 @@ public final class Application {
     /** The queue that replaces it is not part of Redisson's open edition. */
     @SuppressWarnings("deprecation")
     private Checks.Numbered delayedQueue() {
+        Checks.Deliveries reminders = new Checks.Deliveries();
         RBlockingQueue<Integer> due = instance(0).getBlockingQueue("reminders");
         var delayed = instance(1).getDelayedQueue(instance(1).<Integer>getBlockingQueue("reminders"));
         return round -> {
             delayed.offer(round, 50, TimeUnit.MILLISECONDS);
-            Integer reminder = due.poll(Checks.PATIENCE.toSeconds(), TimeUnit.SECONDS);
-            expect(Integer.valueOf(round).equals(reminder), "the reminder " + reminder + " has come instead of " + round);
+            // The reminder of a round that has failed may come first.
+            Integer reminder;
+            do {
+                reminder = due.poll(Checks.PATIENCE.toSeconds(), TimeUnit.SECONDS);
+                reminders.add("the reminder " + reminder);
+            } while (reminder != null && reminder != round);
+            expect(reminder != null, "the reminder " + round + " is lost");
         };
     }
 
