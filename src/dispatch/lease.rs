@@ -37,6 +37,7 @@ const NO_OWNER: &[u8] = b"*";
 
 const MALFORMED: &str = "the record of this lease is malformed; let it expire";
 const NO_MEMORY: &str = "the list does not fit into the memory that this node has free for replies; try again later";
+const CONFINED: &str = "leases belong to database 0, and this user is confined to another database";
 const NOT_OWNER: &str = "this lease belongs to another user; only its owner or an admin may renew or revoke it";
 const NOT_WRITER: &str =
     "this lease has no owner; renewing it needs the permission to write one of its keys, and revoking it all";
@@ -213,10 +214,14 @@ fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> 
 
 /// Looks up a lease that the client may renew or revoke.
 fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions, purpose: Purpose) -> Result<Lease, Fault> {
+    let forbidden = FaultKind::Forbidden { is_channel: false };
+    // The user may own a lease from before its confinement.
+    if request.principal.access().confinement().is_some_and(|database| database != 0) {
+        return Err(Fault::new(forbidden, CONFINED));
+    }
     let (version, value) = request.get(&lease_key(id))?.ok_or(Fault::LEASE_GONE)?;
     let (ttl_ms, owner) = split(&value)?;
     if owner != owner_name(request) && !permissions.include(Need::Admin) {
-        let forbidden = FaultKind::Forbidden { is_channel: false };
         if owner != NO_OWNER {
             return Err(Fault::new(forbidden, NOT_OWNER));
         }

@@ -1,6 +1,7 @@
 //! The `user` command: manages users and their permissions.
 
 mod apply;
+mod gaps;
 mod old_secrets;
 mod record;
 
@@ -11,15 +12,12 @@ use apexkv_client::text::escape;
 use apexkv_client::user::{Account, Grant, Hash, ROOT, SECRET_BYTES_MIN, SECRETS_MAX, User, new_secret};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
-use old_secrets::Survey;
+use gaps::warn_of_gaps;
+use old_secrets::{Survey, WARNING_TIME};
 use record::{add_grant, database, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use serde_json::json;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// How long a change of a user waits for what its warnings need.
-const WARNING_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct UserArguments {
@@ -284,24 +282,6 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
         print(output, &entry.name, account, survey)?;
     }
     Ok(Exit::Success)
-}
-
-/// Warns of what can still reach or lock out the confined user `name`.
-fn warn_of_gaps(client: &mut Client, name: &str) {
-    let covers_all_keys = |account: &Account| {
-        let has_empty_prefix = account.user().grants.iter().any(|grant| grant.prefix.is_empty());
-        has_empty_prefix && account.database().is_none() && !account.user().admin && !account.user().disabled
-    };
-    let mut others = client.accounts().unwrap_or_default();
-    others.retain(|entry| entry.account.as_ref().is_some_and(covers_all_keys));
-    if !others.is_empty() {
-        let names = others.iter().map(|entry| &*entry.name).collect::<Vec<_>>().join(", ");
-        warn(&format!("these users reach the keys of {name} too, until you confine them with `user confine`: {names}"));
-    }
-    let Some(survey) = Survey::take_within(client, WARNING_TIME) else { return };
-    if let old @ [_, ..] = &survey.old_members()[..] {
-        warn(&format!("{name} is locked out while a node before 0.6.0 leads; upgrade {}", old.join(", ")));
-    }
 }
 
 fn generate_secret() -> Result<String, CliError> {

@@ -54,7 +54,7 @@ pub(super) fn exec(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -
     }
     // The leader clears only its own cache.
     let is_flush = |command: &QueuedCommand| scripting::is_flush(command.args());
-    if context.is_remote && commands.iter().any(is_flush) {
+    if context.is_remote && commands.iter().any(is_flush) && context.caller.access().confinement().is_none() {
         context.shared.scripts.clear();
     }
     let multi = Arc::new(Multi { commands, watched: state.unwatch(), _memory: Some(memory) });

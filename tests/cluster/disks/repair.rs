@@ -229,6 +229,18 @@ fn an_operator_can_put_files_back_if_no_other_node_has_their_entries() {
 }
 
 #[test]
+fn two_nodes_that_wait_for_each_other_name_the_remedy() {
+    let mut cluster = stopped_with_values(KEYS);
+    for node in &cluster.nodes[..2] {
+        node.segments().iter().for_each(|segment| std::fs::remove_file(segment).expect("the file is ours"));
+    }
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for node in &cluster.nodes[..2] {
+        node.wait_logged("waiting cannot help");
+    }
+}
+
+#[test]
 fn a_node_that_lost_its_log_tail_waits_until_the_others_can_do_without_it() {
     let mut cluster = stopped_with_values(KEYS);
     // Without the tail it is not known which entries this node has acknowledged.

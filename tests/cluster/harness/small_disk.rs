@@ -49,7 +49,8 @@ impl SmallDisk {
     pub(crate) fn fill(&self) {
         match self {
             SmallDisk::Mounted(path) => {
-                let mut ballast = File::create(path.join("ballast")).expect("an empty file needs no space");
+                let opened = File::options().create(true).append(true).open(path.join("ballast"));
+                let mut ballast = opened.expect("an empty file needs no space");
                 for part in [64 << 10, 4096, 1] {
                     let full = loop {
                         if let Err(error) = ballast.write_all(&vec![0; part]) {

@@ -108,6 +108,21 @@ fn dialogues_stay_the_same_when_the_attachment_breaks_at_every_frame_in_turn() {
     assert_eq!(untested, ["login", "client", "events"]);
 }
 
+#[test]
+fn a_script_is_stored_after_a_reply_that_is_not_in_the_log() {
+    let (cluster, _tap, proxy) = start(Cluster::new(1));
+    cluster.wait_all_upgraded();
+    let mut redis = proxy.redis();
+    for (number, before) in ["ECHO x", "TIME", "CLIENT SETNAME ann", "GET a"].into_iter().enumerate() {
+        let (found, loaded) = (format!("return({number})"), format!("return(-{number})"));
+        run_all(&mut redis, &format!("EVAL {found} 0; EVAL {loaded} 0"));
+        let exists = format!("SCRIPT EXISTS {}", sha_of(&found));
+        assert_eq!(redis.pipeline(&[before, &exists])[1], Reply::List(vec![Reply::Number(1)]));
+        let load = format!("SCRIPT LOAD {loaded}");
+        assert_eq!(redis.pipeline(&[before, &load])[1], Reply::Text(sha_of(&loaded)));
+    }
+}
+
 /// Each exchange breaks at one of its frames: batch, output, preamble or checkpoint. A thorough run tries them all,
 /// in all recordings.
 #[test]

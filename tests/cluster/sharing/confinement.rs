@@ -53,6 +53,18 @@ fn confining_keeps_the_grants_and_closes_a_subscriber_and_only_removal_lifts_it(
 }
 
 #[test]
+fn a_user_that_is_confined_elsewhere_loses_its_leases() {
+    let cluster = start(1, &[]);
+    add_user(&cluster, "jobs --grant read-write:");
+    let lease = try_as(&cluster, "jobs", "lease grant 10m").out;
+    as_root(&cluster, "user confine jobs --database 3");
+    let revocation = format!("lease revoke {}", lease.trim());
+    let refusal = try_as(&cluster, "jobs", &revocation).output();
+    assert!(refusal.contains("leases belong to database 0"), "{refusal}");
+    as_root(&cluster, &revocation);
+}
+
+#[test]
 fn a_lost_line_of_user_apply_widens_no_rights() {
     let cluster = start(1, &[]);
     let folder = cluster.scratch().join("users/jobs");
@@ -67,6 +79,10 @@ fn a_lost_line_of_user_apply_widens_no_rights() {
     assert_eq!(list(), "jobs\tuser\tdatabase:0\n");
     assert_eq!(apply("database:4\r\nread-write:\r\n"), "jobs\tchanged\n");
     assert_eq!(apply("read-write:\ndatabase:4"), "jobs\tunchanged\n");
+    add_user(&cluster, "sidekiq --grant read-write:");
+    assert!(apply("database:4").contains("`user confine`: sidekiq"));
+    as_root(&cluster, "user remove sidekiq");
+    assert_eq!(apply("read-write:\ndatabase:4"), "jobs\tchanged\n");
     let mistakes = [
         ("read-write:", "lack the line database:4"),
         ("database:16", "from 0 to 15"),

@@ -1,6 +1,7 @@
 //! The operator sees who does harm, and can always take that user's rights away.
 
 use super::{add_user, as_root, browse, log_in, secret_of, start};
+use crate::clients::users::start_protected;
 use crate::comparison::client::{client, output_of};
 use crate::harness::node::TIMEOUT;
 use crate::harness::redis::{Redis, Reply, assert_closed, open_tls};
@@ -111,6 +112,31 @@ fn every_removal_of_rights_works_through_tls_on_full_disks() {
     }
     let read = producer.call(&["GET", "r/0"]);
     assert!(!matches!(read, Ok(Reply::Text(_))), "the removed user still reads");
+}
+
+#[test]
+fn rights_can_be_removed_while_another_program_takes_all_free_space() {
+    let mut cluster = Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
+    let scratch = cluster.scratch().to_owned();
+    let disk = SmallDisk::new(&mut cluster.nodes[0], &scratch.join("disk"), 24 << 20);
+    let cluster = start_protected(cluster);
+    std::fs::write(scratch.join("user.secret"), secret_of("reports")).expect("the scratch directory is writable");
+    add_user(&cluster, "reports --grant read-write:r/ --grant read:other/");
+    let mut producer = log_in(&cluster.nodes[0].client_address, "reports", 0);
+    disk.fill();
+    let is_refused = |number: usize| producer.run(&format!("SET r/{number} {number:020000}")).is_error("MISCONF");
+    let mut keys = 0..(0..10_000).position(is_refused).expect("the disk fills up");
+    wait_for("a failure to prepare a segment", TIMEOUT, || {
+        if let Some(number) = keys.next() {
+            producer.run(&format!("DEL r/{number}"));
+        }
+        disk.fill();
+        cluster.nodes[0].status()?.0["no_room"].as_str()?.contains("the file system has").then_some(())
+    });
+    for change in ["revoke reports read:other/", "disable reports", "remove reports"] {
+        as_root(&cluster, &format!("user {change}"));
+    }
+    drop(disk);
 }
 
 #[test]

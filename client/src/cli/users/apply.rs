@@ -1,5 +1,6 @@
 //! `user apply`: makes the cluster's users match a directory, such as a projected volume of Kubernetes.
 
+use super::gaps::warn_of_gaps;
 use super::record::{add_grant, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
@@ -15,6 +16,7 @@ use std::path::Path;
 const RETRIES_MAX: u32 = 5;
 /// Begins the line that confines a user.
 const DATABASE: &str = "database:";
+const UNCHANGED: &str = "unchanged";
 
 pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Result<Exit, CliError> {
     let listed_users = read_users(dir).map_err(Error::Usage)?;
@@ -29,6 +31,7 @@ pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Resul
             .into());
         }
     }
+    let mut newly_confined = None;
     for (name, listed) in &listed_users {
         let mut retries = 0;
         let result = loop {
@@ -39,6 +42,13 @@ pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Resul
             entries = client.accounts()?;
         };
         print(output, name, result)?;
+        if listed.database().is_some() && result != UNCHANGED {
+            newly_confined = Some(name);
+        }
+    }
+    // The gaps are the same for all confined users.
+    if let Some(name) = newly_confined {
+        warn_of_gaps(client, name);
     }
     Ok(Exit::Success)
 }
@@ -153,7 +163,7 @@ fn apply(client: &mut Client, entries: &[AccountEntry], name: &str, listed: &Acc
     };
     let account = Account::new(merge(stored.user(), listed.user()), listed.database()).map_err(Error::Usage)?;
     if account == *stored {
-        return Ok("unchanged");
+        return Ok(UNCHANGED);
     }
     client.put_account(name, version, &account)?;
     Ok("changed")

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 use std::sync::mpsc;
 use std::time::Duration;
 
+/// How long a change of a user waits for what its warnings need.
+pub(super) const WARNING_TIME: Duration = Duration::from_secs(1);
+
 /// The answers of the members, by their client addresses.
 pub(super) struct Survey(Vec<(String, Result<OldSecretReport, Error>)>);
 

@@ -602,14 +602,14 @@ fn procedures_of_many_users_on_the_same_keys_fill_exactly_one_record() {
 fn what_other_nodes_would_refuse_never_enters_the_log() {
     let mut evaluator = Evaluator::new(100);
     let mut replies = Vec::new();
-    // No protocol lets such a long key through.
+    evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
+    // No protocol lets such a long key through. It fills the batch, so it comes last.
     let procedure = Procedure::new(|keys| keys.put(&vec![b'k'; MAX_KEY + 1], None).map(|()| Value::Null));
     evaluator.ask(PendingCommand {
         command: Command::Program(procedure),
         keys: Vec::new(),
         ..pending(1, b"", Update::Add(1), 1_000)
     });
-    evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
     let batch = evaluator
         .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies)
         .expect("commands wait");

@@ -29,6 +29,29 @@ fn a_node_waits_for_each_node_that_may_have_the_entry() {
 }
 
 #[test]
+fn a_repair_is_stuck_only_while_all_nodes_reply_and_none_makes_progress() {
+    let round = |asked: &mut Inquiry, third: Option<u64>| {
+        asked.begin();
+        asked.stands(NodeId(2), status(false, false, 9));
+        if let Some(index) = third {
+            asked.stands(NodeId(3), status(true, true, index));
+        }
+        asked.is_stuck()
+    };
+    for interruption in [None, Some(8)] {
+        let mut asked = inquiry(2);
+        for _ in 0..2 {
+            assert!((0..ROUNDS_UNTIL_STUCK).all(|_| !round(&mut asked, Some(7))));
+            assert!(round(&mut asked, Some(7)));
+            assert!(!round(&mut asked, interruption));
+        }
+        assert!((0..2 * ROUNDS_UNTIL_STUCK).any(|_| round(&mut asked, Some(7))));
+        asked.note_failure();
+        assert!(!asked.is_stuck());
+    }
+}
+
+#[test]
 fn a_node_refuses_for_an_entry_that_no_node_has_although_one_is_silent_now() {
     let mut asked = inquiry(2);
     asked.stands(NodeId(2), status(false, false, 9));

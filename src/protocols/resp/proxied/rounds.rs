@@ -251,7 +251,9 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
             if was_cut || next.iter().any(Request::writes) {
                 self.confirm(input)?;
             }
-            let answered = self.run(next, may_go_ahead)?;
+            // Without a confirmation, a read that turns out to write is returned, as when SCRIPT EXISTS stores a script.
+            let is_confirmed = self.attachment().may_write();
+            let answered = self.run(next, may_go_ahead && is_confirmed)?;
             if answered == 0 && was_cut {
                 return Err(Exit::Detach);
             }
