@@ -241,9 +241,6 @@ fn a_site_that_was_only_cut_off_keeps_serving_and_everybody_is_told() {
     let login = ["--user", "root", "--secret-file", "certs/root.secret", "--tls-dir", "certs", "status"];
     let status = output_of(&mut client(&cluster, &login)).out;
     assert!(status.contains("2 different clusters") && status.contains(&format!("cluster {old_id}:")), "{status}");
-    let proxy = start_proxy(&cluster);
-    wait_for("the proxy's refusal", TIMEOUT, || proxy.log().contains("two clusters serve").then_some(()));
-    assert!(proxy.redis().call(&["PING"]).is_err());
 
     for node in &mut cluster.nodes {
         restart(node);
@@ -255,6 +252,11 @@ fn a_site_that_was_only_cut_off_keeps_serving_and_everybody_is_told() {
         let redis = Redis::over(open_tls(&cluster.nodes[number].client_address, &certs).expect("the port is open"));
         assert_eq!(get_as_root(&cluster, redis, "after"), expected);
     }
+
+    // During the restarts, a proxy would have chosen whichever cluster served alone.
+    let proxy = start_proxy(&cluster);
+    wait_for("the proxy's refusal", TIMEOUT, || proxy.log().contains("two clusters serve").then_some(()));
+    assert!(proxy.redis().call(&["PING"]).is_err());
     for node in OLD {
         cluster.nodes[node].kill();
     }

@@ -9,7 +9,7 @@ use crate::harness::programs::{FIXTURES, Form, Sender, Step, program, words};
 use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::{Redis, Reply, sha_of};
 use apexkv_kit::resp::Value;
-use apexkv_kit::{rounds, seed};
+use apexkv_kit::{rounds, seed, wait_until};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::collections::BTreeSet;
@@ -51,6 +51,12 @@ fn load_fixtures(redis: &mut Redis, owner: &str) {
     redis.pipeline(&FIXTURES.replace("OWNER", owner).split("; ").collect::<Vec<_>>());
 }
 
+/// A close would end the subscriptions only a little later, so the next PUBLISH could still count them.
+fn end_subscriptions(redis: &mut Redis) {
+    redis.send(&["RESET"]).expect("the connection is open");
+    while redis.receive_value().expect("the connection stays open") != Value::Line("+RESET".to_owned()) {}
+}
+
 impl<'a> Application<'a> {
     fn connect(address: &'a str, user: &'a str, sender: Sender<'a>) -> Application<'a> {
         let mut listener = log_in(address, user, sender.home);
@@ -84,6 +90,9 @@ impl<'a> Application<'a> {
             }
         };
         let reply = redis.values(&commands).pop().expect("it has a reply");
+        if step.name.ends_with("subscribe") {
+            end_subscriptions(redis);
+        }
         let command = step.name.split(' ').next().expect("it has a name");
         if UNMASKED.contains(&step.name)
             || !MASKED.split_whitespace().any(|masked| masked == command || masked == step.group)
@@ -150,6 +159,7 @@ impl<'a> Application<'a> {
                 _ => panic!("{push:?} is no push"),
             }
         }
+        end_subscriptions(&mut self.listener);
         self.seen.pushes.sort();
         self.seen.keys = contents(&mut self.shared);
         let Reply::Text(keyspace) = self.shared.run("INFO keyspace") else { panic!("INFO fails") };
@@ -212,6 +222,7 @@ impl Setting<'_> {
             }
             if self.has_failover && number == own.len() / 2 {
                 self.cluster.transfer_to((self.cluster.wait_leader().0 + 1) % 3);
+                wait_until("the listener is resumed", || first.shared.run("PUBSUB NUMPAT") == Reply::Number(1));
             }
         }
         first.look_around(looks_at);
