@@ -278,6 +278,8 @@ class Check:
         self.browser.open(leader.url + "/#slow")
         self.says("a slow script is shown as text", "#list tbody", "<img src=x>")
         self.says("with its client", "#list tbody", "<b>reports")
+        rows = "[...document.querySelectorAll('#list tbody tr')]"
+        self.holds("and only once", f"{rows}.filter(row => row.textContent.includes('<b>reports')).length", 1)
         self.browser.open(leader.url + "/#commands")
         self.says("the commands are listed", "#busiest", "Busiest commands")
         leader.send(*[["HLEN", "polled"]] * 500)

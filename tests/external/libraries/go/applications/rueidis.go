@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -16,7 +17,7 @@ func rueidisChecks() checks {
 	lockOptions := rueidislock.LockerOption{ClientOption: options}
 	if followsRecipes {
 		options.ConnWriteTimeout = longTimeout
-		lockOptions = rueidislock.LockerOption{ClientOption: options, NoLoopTracking: true, TryNextAfter: time.Second}
+		lockOptions = rueidislock.LockerOption{ClientOption: options, NoLoopTracking: true, TryNextAfter: longTimeout}
 	}
 	reader := must(rueidis.NewClient(options))
 	writer := must(rueidis.NewClient(options))
@@ -48,7 +49,14 @@ func rueidisChecks() checks {
 			name := fmt.Sprintf("lock-%d", round)
 			return inParallel(len(lockers), func(worker int) error {
 				return eventually("rueidis's "+name, func() (bool, error) {
-					held, release, err := lockers[worker].WithContext(ctx, name)
+					lock := lockers[worker].WithContext
+					if followsRecipes {
+						lock = lockers[worker].TryWithContext
+					}
+					held, release, err := lock(ctx, name)
+					if errors.Is(err, rueidislock.ErrNotLocked) {
+						return false, nil
+					}
 					if err != nil {
 						return false, err
 					}
