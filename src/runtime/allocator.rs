@@ -77,6 +77,16 @@ pub(crate) fn configure() {
     }
 }
 
+/// From now on, large buffers go back to the system when they are freed. That is slower, but each arena would otherwise
+/// keep the gaps of its own peak.
+pub(crate) fn map_large_blocks() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: this call takes and returns only numbers.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 64 << 10);
+    }
+}
+
 /// Under a low `ulimit`, starts this program again so that glibc unmaps the stacks of ended threads. By default it keeps
 /// 40 MiB of them, which would take the margin for good. It reads that setting only from the environment of a new program.
 pub(crate) fn limit_stack_cache() {

@@ -10,6 +10,7 @@ use crate::net::receive_window::ReceiveWindow;
 use crate::net::send_queue::SendQueue;
 use crate::net::sockets::{NonBlocking, WithDeadline, describe};
 use crate::runtime::bell::BellListener;
+use crate::runtime::memory::allowance::BUFFER_BYTES_MIN;
 use rustix::net::RecvFlags;
 use std::convert::Infallible;
 use std::io::{self, ErrorKind, Write};
@@ -56,7 +57,14 @@ pub(super) fn serve(proxy: &Proxy, application: &Application) {
     };
     let Err(close) = connection.run();
     connection.link = None;
-    proxy.note_close(if application.is_evicted.load(SeqCst) { &Close::Memory } else { &close });
+    if connection.is_evicted() {
+        // Thousands of threads may wait for the next locks, so the buffers go first.
+        connection.state = Resumable::default();
+        proxy.charge(application, 0);
+        proxy.note_close(&Close::Memory);
+    } else {
+        proxy.note_close(&close);
+    }
     // Ignore errors: the application may have disconnected.
     let _ = connection.finish();
     drop(connection);
@@ -139,7 +147,12 @@ impl ProxiedConnection<'_> {
 
     /// Fails if the connection is evicted. Its input must then not run any more, since the library may send it again.
     fn charge(&self) -> Result<(), Close> {
-        self.proxy.charge(self.application, self.state.memory() + self.link.as_ref().map_or(0, Link::memory));
+        self.charge_with(0)
+    }
+
+    fn charge_with(&self, expected_bytes: usize) -> Result<(), Close> {
+        let bytes = self.state.memory() + self.link.as_ref().map_or(0, Link::memory);
+        self.proxy.charge(self.application, bytes + expected_bytes);
         if self.is_evicted() { Err(Close::Memory) } else { Ok(()) }
     }
 
@@ -361,7 +374,11 @@ impl ProxiedConnection<'_> {
 
     /// Takes up to a batch, so that the commands of a pipeline share a commit.
     fn receive_input(&mut self, flags: RecvFlags) -> Result<(), Close> {
-        let bytes_max = if self.proxy.has_memory_to_spare() { PAYLOAD_BYTES_MAX } else { 0 };
+        let bytes_max = self.proxy.read_ahead_bytes();
+        if bytes_max == 0 {
+            // A connection that would outgrow its share must end before its buffer doubles.
+            self.charge_with(BUFFER_BYTES_MIN)?;
+        }
         let input = self.state.input.tail();
         match receive_into(&self.application.socket, &mut self.window, input, flags, bytes_max) {
             _ if self.application.is_evicted.load(SeqCst) => return Err(Close::Memory),

@@ -155,7 +155,7 @@ impl Link {
         let Some(tls) = &mut self.tls else {
             return receive_into(&self.socket, &mut self.window, self.received.tail(), flags, 0);
         };
-        let mut encrypted = Vec::with_capacity(2 * RECORD_BYTES);
+        let mut encrypted = Vec::with_capacity(allowance::buffer(2 * RECORD_BYTES));
         receive_into(&self.socket, &mut self.window, &mut encrypted, flags, 0)?;
         let is_open = tls.open(&encrypted, |bytes| self.received.tail().extend_from_slice(bytes))?;
         if is_open { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) }

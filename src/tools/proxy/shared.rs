@@ -4,8 +4,10 @@ use super::link::Link;
 use super::reach::Reach;
 use super::resumable::Close;
 use super::view::{ClusterView, NodeAddress, Route, Target};
+use crate::connection::attachment::frames::PAYLOAD_BYTES_MAX;
 use crate::net::accept::Connections;
 use crate::net::sockets::has_hung_up;
+use crate::runtime::allocator;
 use crate::runtime::bell::Bell;
 use crate::runtime::memory::{self, allowance};
 use crate::runtime::metrics::{Counter, Histogram};
@@ -78,6 +80,9 @@ pub(super) struct Proxy {
     pub(super) memory: AtomicUsize,
     /// The limit on `memory`: `--memory`, or what the connections leave of the process's memory.
     pub(super) buffers_max: AtomicUsize,
+    /// An equal share of `buffers_max`. Threads must not wait for the lock on the connections while their buffers grow.
+    share_max: AtomicUsize,
+    has_lacked_memory: AtomicBool,
     /// Held by the one thread that chooses connections to close. The lists of all threads would exceed their buffers.
     evictor: Mutex<()>,
     pub(super) pauses: Histogram,
@@ -89,6 +94,8 @@ impl Proxy {
     pub(super) fn new(settings: Settings) -> Proxy {
         Proxy {
             buffers_max: settings.memory_max.into(),
+            share_max: settings.memory_max.into(),
+            has_lacked_memory: false.into(),
             settings,
             evictor: Mutex::default(),
             tls: Mutex::default(),
@@ -164,10 +171,13 @@ impl Proxy {
 
     /// Divides the memory anew, after the number of connections has changed.
     pub(super) fn share_memory(&self) {
+        let connections = self.connections.count();
         // Each connection has two sockets.
-        allowance::set_connections(2 * self.connections.count());
+        allowance::set_connections(2 * connections);
         // Buffers that grow and shrink leave gaps in the heap.
-        self.buffers_max.store(self.settings.memory_max.min(self.memory_for_buffers() / 2), SeqCst);
+        let buffers_max = self.settings.memory_max.min(self.memory_for_buffers() / 2);
+        self.buffers_max.store(buffers_max, SeqCst);
+        self.share_max.store(SHARE_MIN.max(buffers_max / connections.max(1)), SeqCst);
     }
 
     pub(super) fn memory_in_use(&self) -> usize {
@@ -183,6 +193,12 @@ impl Proxy {
             return;
         }
         self.memory.fetch_add(bytes - before, SeqCst);
+        if self.has_memory_to_spare() {
+            return;
+        }
+        if !self.has_lacked_memory.swap(true, SeqCst) {
+            allocator::map_large_blocks();
+        }
         let memory = self.memory.load(SeqCst);
         let buffers_max = self.buffers_max.load(SeqCst);
         if memory <= buffers_max {
@@ -190,7 +206,7 @@ impl Proxy {
         }
         // Among thousands of busy threads, the evictor gets the processor too rarely to keep up.
         let is_far_above = memory - buffers_max > buffers_max / 4;
-        if is_far_above && bytes > SHARE_MIN.max(buffers_max / self.connections.count().max(1)) {
+        if is_far_above && bytes > self.share_max.load(SeqCst) {
             application.evict();
         } else if let Some(_evictor) = self.evictor.try_lock() {
             self.evict_largest();
@@ -215,6 +231,12 @@ impl Proxy {
     /// Whether the buffers are so far below their limit that reading ahead closes no connection.
     pub(super) fn has_memory_to_spare(&self) -> bool {
         self.memory.load(SeqCst) < self.buffers_max.load(SeqCst) / 4
+    }
+
+    /// Returns how much input a connection may read ahead in one step. A step is charged only afterwards, and all
+    /// connections may be in one at once.
+    pub(super) fn read_ahead_bytes(&self) -> usize {
+        if self.has_memory_to_spare() { PAYLOAD_BYTES_MAX.min(self.share_max.load(SeqCst) / 4) } else { 0 }
     }
 
     /// Whether replies of any size may wait for their checkpoints.
