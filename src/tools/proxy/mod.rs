@@ -58,6 +58,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const DRAIN_STEP: Duration = Duration::from_millis(1_500);
 const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(50);
+/// After a crowd has gone, the buffers get its memory at 5 MiB a second.
+const BUFFER_GROWTH_PER_TICK: usize = 256 << 10;
 /// The descriptors that connections leave for status links and the admin port.
 const SPARE_FILES: u64 = 64;
 
@@ -183,7 +185,7 @@ fn admit(proxy: &Arc<Proxy>, mut socket: TcpStream) -> Result<()> {
         return Ok(());
     }
     let application = proxy.connections.open(|_| Application::new(socket));
-    proxy.share_memory();
+    proxy.share_memory(0);
     let proxy = Arc::clone(proxy);
     spawn_with_stack(CONNECTION_STACK, "connection", move || connection::serve(&proxy, &application)).map(drop)
 }
@@ -231,7 +233,7 @@ fn supervise(proxy: &Arc<Proxy>, acceptor: Acceptor, arguments: &ProxyArguments,
             }
             proxy.reach.doubt_leader();
         }
-        proxy.share_memory();
+        proxy.share_memory(BUFFER_GROWTH_PER_TICK);
         trimmer.follow(proxy.memory_in_use());
         proxy.update(|view| view.tick(now, proxy.settings.patience));
         follow_new_members(proxy, &mut followers);

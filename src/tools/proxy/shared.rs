@@ -169,13 +169,15 @@ impl Proxy {
         self.memory_for_buffers() > buffers_min.min(self.settings.memory_max)
     }
 
-    /// Divides the memory anew, after the number of connections has changed.
-    pub(super) fn share_memory(&self) {
+    /// Divides the memory anew, after the number of connections has changed. The limit on buffers rises by at most
+    /// `growth_max`, because a closed connection keeps its thread and its part of the heap for a while.
+    pub(super) fn share_memory(&self, growth_max: usize) {
         let connections = self.connections.count();
         // Each connection has two sockets.
         allowance::set_connections(2 * connections);
         // Buffers that grow and shrink leave gaps in the heap.
-        let buffers_max = self.settings.memory_max.min(self.memory_for_buffers() / 2);
+        let affordable = self.settings.memory_max.min(self.memory_for_buffers() / 2);
+        let buffers_max = affordable.min(self.buffers_max.load(SeqCst).saturating_add(growth_max));
         self.buffers_max.store(buffers_max, SeqCst);
         self.share_max.store(SHARE_MIN.max(buffers_max / connections.max(1)), SeqCst);
     }
