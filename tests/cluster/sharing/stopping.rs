@@ -115,7 +115,7 @@ fn every_removal_of_rights_works_through_tls_on_full_disks() {
 }
 
 #[test]
-fn rights_can_be_removed_while_another_program_takes_all_free_space() {
+fn rights_and_read_only_can_be_changed_while_another_program_takes_all_free_space() {
     let mut cluster = Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
     let scratch = cluster.scratch().to_owned();
     let disk = SmallDisk::new(&mut cluster.nodes[0], &scratch.join("disk"), 24 << 20);
@@ -133,6 +133,10 @@ fn rights_can_be_removed_while_another_program_takes_all_free_space() {
         disk.fill();
         cluster.nodes[0].status()?.0["no_room"].as_str()?.contains("the file system has").then_some(())
     });
+    let mut root = log_in(&cluster.nodes[0].client_address, "root", 0);
+    for value in ["yes", "no"] {
+        assert_eq!(root.run(&format!("CONFIG SET read-only {value}")), Reply::ok());
+    }
     for change in ["revoke reports read:other/", "disable reports", "remove reports"] {
         as_root(&cluster, &format!("user {change}"));
     }

@@ -50,8 +50,8 @@ fn a_malformed_payload_is_told_apart_from_one_of_a_newer_release() {
 }
 
 #[test]
-fn only_updates_of_existing_sessions_users_and_leases_are_exempt_from_shortages() {
-    use crate::storage::files::reserved::{lease_key, session_key, user_key};
+fn only_read_only_and_updates_of_existing_sessions_users_and_leases_are_exempt_from_shortages() {
+    use crate::storage::files::reserved::{lease_key, session_key, setting_key, user_key};
     let judge = |key: &[u8], version, more: &[Operation<'_>]| {
         let mut records = Vec::new();
         let update = [Operation::Check { key, version }, Operation::SetWithLife { key, value: b"", life: 9 }];
@@ -65,6 +65,8 @@ fn only_updates_of_existing_sessions_users_and_leases_are_exempt_from_shortages(
     assert_eq!(judge(&lease_key(1), 0, &[]), (true, true));
     assert_eq!(judge(&user_key(b"jobs"), 5, &[]), (false, false));
     assert_eq!(judge(&user_key(b"jobs"), 0, &[]), (true, true));
+    assert_eq!(judge(&setting_key("read-only"), 0, &[]), (false, false));
+    assert_eq!(judge(&setting_key("last-backup"), 0, &[]), (true, true));
     assert_eq!(judge(b"k", 5, &[]), (true, true));
     for (expected, adds) in [(5, false), (0, true)] {
         let mut records = Vec::new();
