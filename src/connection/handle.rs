@@ -211,3 +211,6 @@ impl Connection {
         self.socket().shut_down(Shutdown::Write)
     }
 }
+
+#[cfg(test)]
+mod tests;

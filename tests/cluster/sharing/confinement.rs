@@ -25,6 +25,18 @@ fn a_confined_user_is_told_its_database_and_leaves_the_scripts_of_others() {
 }
 
 #[test]
+fn a_confined_user_flushes_no_scripts_of_a_follower() {
+    let cluster = start(3, &[]);
+    let follower = &cluster.nodes[(cluster.wait_leader().0 + 1) % 3].client_address;
+    add_user(&cluster, "jobs --database 3");
+    let mut root = log_in(follower, "root", 0);
+    assert_eq!(root.run("EVAL return(1) 0"), Reply::Number(1));
+    let replies = log_in(follower, "jobs", 3).pipeline(&["MULTI", "SCRIPT FLUSH", "EXEC"]);
+    assert_eq!(replies[2], Reply::List(vec![Reply::ok()]));
+    assert_eq!(root.run(&format!("EVALSHA {} 0", sha_of("return(1)"))), Reply::Number(1));
+}
+
+#[test]
 fn confining_keeps_the_grants_and_closes_a_subscriber_and_only_removal_lifts_it() {
     let cluster = start(1, &[]);
     let address = &cluster.nodes[0].client_address;
