@@ -31,6 +31,7 @@ use crate::service::cluster::topology::DOWN_AFTER;
 use crate::service::eviction;
 use crate::storage::files::membership::Role;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -137,6 +138,7 @@ impl Vitals {
         let end = Instant::now() + time;
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             self.send_changed_health();
+            self.publish_older_voter();
             std::thread::sleep(left.min(HEALTH_INTERVAL));
         }
     }
@@ -271,6 +273,15 @@ impl Vitals {
         let positions = archives.iter().map(|(_, archive)| (archive.id, archive.index));
         let slowest = self.archivers.slowest_connected(positions, Instant::now());
         self.surroundings.update(|surroundings| surroundings.connected_archiver = slowest);
+    }
+
+    fn publish_older_voter(&self) {
+        let Some(member) = self.status.member.get() else { return };
+        let position = self.status.position.latest();
+        let mut voters = position.members().iter().filter(|member| member.role == Role::Voter);
+        let may_be_older = |node| member.peers.stats_of(node).is_none_or(|heard| heard.extras.placement.is_none());
+        let has_older = voters.any(|voter| voter.number != member.peers.own() && may_be_older(voter.number));
+        member.shared.has_older_voter.store(has_older, Relaxed);
     }
 
     fn expire_bans(&self) {

@@ -107,6 +107,8 @@ pub(crate) struct SharedState {
     pub(crate) fences: Mutex<Fences>,
     pub(crate) space: PublishedSpace,
     pub(crate) placement: Mutex<PlacementStatus>,
+    /// Whether a voter runs release 0.5.0 or earlier, or has not reported yet.
+    pub(crate) has_older_voter: AtomicBool,
     pub(crate) surroundings: Arc<PublishedSurroundings>,
     /// The bytes in use of [`SharedState::excess_memory`].
     pub(crate) excess_bytes: Arc<AtomicUsize>,

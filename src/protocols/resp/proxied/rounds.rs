@@ -31,6 +31,7 @@ use crate::service::replies::slots::ReplySlot;
 use crate::storage::files::origin::COMMANDS_MAX;
 use apexkv_client::protocol::Status;
 use std::convert::Infallible;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 const TOO_MANY_COMMANDS: Exit = Exit::End("the connection has used up its request numbers");
@@ -167,8 +168,10 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
                 self.check_answered()?;
                 break;
             }
+            // Release 0.5.0 cannot resume a round that goes on after a SELECT or a PING.
+            let may_go_on = is_final || !self.client.node().shared.has_older_voter.load(Relaxed);
             let state = self.protocol.state();
-            let needs_confirmation = request.done().is_some_and(|reply| !is_constant(reply, state));
+            let needs_confirmation = request.done().is_some_and(|reply| !is_constant(reply, state, may_go_on));
             if needs_confirmation && is_final {
                 return Err(DISAGREEMENT);
             }
@@ -525,12 +528,12 @@ impl<'a, 'w> ProxiedClient<'a, 'w> {
 }
 
 /// Whether every leader would give this reply to the command that was decoded last.
-fn is_constant(reply: &Reply<'_>, state: &RespState) -> bool {
+fn is_constant(reply: &Reply<'_>, state: &RespState, includes_select_and_ping: bool) -> bool {
     match reply {
         Reply::Error(_) => false,
         _ if state.transaction.queue.is_some() => true,
         // The echo of a PING would stay in memory without a grant.
-        Reply::Simple(_) => matches!(state.last_command, "ping" | "select"),
+        Reply::Simple(_) => includes_select_and_ping && matches!(state.last_command, "ping" | "select"),
         _ => false,
     }
 }
