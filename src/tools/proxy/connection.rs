@@ -348,7 +348,7 @@ impl ProxiedConnection<'_> {
 
     fn receive_frames(&mut self, flags: RecvFlags) -> Result<(), Close> {
         let Some(link) = &mut self.link else { return Ok(()) };
-        let received = link.receive(flags);
+        let received = if self.state.outlasts_outage() { link.receive_job(flags) } else { link.receive(flags) };
         let is_refused = self.state.is_new() && link.received.bytes().starts_with(NO_SLOT);
         if is_refused && self.proxy.look(ClusterView::has_direct_leader) {
             // Ignore errors: the application may have disconnected.

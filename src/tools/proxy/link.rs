@@ -152,10 +152,19 @@ impl Link {
 
     /// Receives once. The last bytes may arrive together with the error that ends the link.
     pub(super) fn receive(&mut self, flags: RecvFlags) -> io::Result<()> {
+        self.receive_up_to(allowance::buffer(2 * RECORD_BYTES), flags)
+    }
+
+    /// Decrypts a usual job in one step, even in a crowd. A part of a job is charged, and could get its worker evicted.
+    pub(super) fn receive_job(&mut self, flags: RecvFlags) -> io::Result<()> {
+        self.receive_up_to(2 * RECORD_BYTES, flags)
+    }
+
+    fn receive_up_to(&mut self, encrypted_bytes: usize, flags: RecvFlags) -> io::Result<()> {
         let Some(tls) = &mut self.tls else {
             return receive_into(&self.socket, &mut self.window, self.received.tail(), flags, 0);
         };
-        let mut encrypted = Vec::with_capacity(allowance::buffer(2 * RECORD_BYTES));
+        let mut encrypted = Vec::with_capacity(encrypted_bytes);
         receive_into(&self.socket, &mut self.window, &mut encrypted, flags, 0)?;
         let is_open = tls.open(&encrypted, |bytes| self.received.tail().extend_from_slice(bytes))?;
         if is_open { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) }

@@ -198,7 +198,7 @@ impl Proxy {
         if self.has_memory_to_spare() {
             return;
         }
-        if !self.has_lacked_memory.swap(true, SeqCst) {
+        if allowance::get().is_some() && !self.has_lacked_memory.swap(true, SeqCst) {
             allocator::map_large_blocks();
         }
         let memory = self.memory.load(SeqCst);
@@ -284,3 +284,6 @@ fn log_route(Route { target, term, .. }: &Route) {
              nodes, and run `apexkv-client upgrade`", address.name),
     }
 }
+
+#[cfg(test)]
+mod tests;
