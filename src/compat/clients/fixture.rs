@@ -15,5 +15,6 @@ pub(crate) fn attach(
 ) -> Result<()> {
     read_index.set_level(if stays_at_2 { 2 } else { LEVEL_MAX });
     let raft = RaftInbox { reads: events.clone(), events, read_index, direct: None, gate: Arc::default() };
+    port.0.node().shared.channels.count_all_as_delivered(1);
     port.0.start_executor(raft, values, false)
 }

@@ -214,6 +214,12 @@ impl Channels {
         *delivered = Delivered { index: last, events_term: 0 };
     }
 
+    /// For a port without a messenger, so that no UNSUBSCRIBE waits for one.
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn count_all_as_delivered(&self, term: u64) {
+        *self.delivering.lock() = Delivered { index: u64::MAX, events_term: term };
+    }
+
     /// For the Raft thread: of the newly `applied` entries, only those up to `last_to_deliver` need a delivery.
     pub(crate) fn note_applied(&self, applied: u64, last_to_deliver: Option<&MessageEntry>) {
         if let Some(entry) = last_to_deliver {
