@@ -46,3 +46,6 @@ impl<'a> TopicName<'a> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -34,6 +34,7 @@ const LEVEL_2: Release = Release { version: "0.2.0", level: 2 };
 const LEVEL_3: Release = Release { version: "0.3.0", level: 3 };
 const LEVEL_4: Release = Release { version: "0.4.0", level: 4 };
 const WITH_PROXY: Release = Release { version: "0.5.0", level: 4 };
+const WITH_CONFINEMENT: Release = Release { version: "0.6.0", level: 4 };
 
 impl Release {
     fn text(&self, name: &str) -> String {
@@ -340,6 +341,41 @@ fn the_archive_of_0_5_0_is_restored_whole() {
     assert_serves(&WITH_PROXY, cluster);
 }
 
+fn assert_tenant_is_confined(cluster: &Cluster) {
+    let mut redis = cluster.nodes[cluster.wait_leader().0].redis();
+    let secret = WITH_CONFINEMENT.expected()["secret"].as_str().expect("a secret").to_owned();
+    assert_eq!(redis.run(&format!("AUTH tenant {secret}")), Reply::ok());
+    assert!(redis.wire("GET merged:counter").starts_with("-NOPERM"));
+    assert_eq!(redis.run("SELECT 15"), Reply::ok());
+    assert_eq!(redis.run("LRANGE merged:list 0 -1"), Reply::texts(&["a"]));
+}
+
+#[test]
+fn the_directories_of_0_6_0_open_whole_and_with_the_record_of_their_copy() {
+    let cluster = assert_directories_open(&WITH_CONFINEMENT);
+    assert_tenant_is_confined(&cluster);
+    cluster.nodes[0].wait_status("knows the copy", |status| status.0["backup"]["copy_age_ms"].is_u64());
+}
+
+#[test]
+fn the_restored_directory_of_0_6_0_opens_whole() {
+    let cluster = unpacked("0.6.0/restored", 1, |_| "127.0.0.1:8701".to_owned()).with_flags(&TIMEOUTS);
+    let cluster = assert_serves(&WITH_CONFINEMENT, cluster);
+    assert_eq!(cluster.client(TIMEOUT).get(b"after the restore"), Ok(Some(Vec::new())));
+}
+
+#[test]
+fn the_backup_of_0_6_0_is_restored_whole() {
+    assert_backup_is_restored(&WITH_CONFINEMENT);
+}
+
+#[test]
+fn the_archive_of_0_6_0_is_restored_whole() {
+    let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
+    restore(&cluster, &unpack_archive(&WITH_CONFINEMENT, &cluster), &PAUSED);
+    assert_tenant_is_confined(&assert_serves(&WITH_CONFINEMENT, cluster));
+}
+
 fn programs_folder() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_apexkv")).parent().expect("the server is in a folder")
 }
@@ -365,24 +401,32 @@ fn run_undo_command(cluster: &Cluster, command: &mut Command) {
 }
 
 #[test]
-fn the_undo_file_of_0_5_0_is_restored_by_its_printed_command() {
-    let cluster = undo_target(&WITH_PROXY);
+fn the_undo_files_of_0_5_0_and_0_6_0_are_restored_by_their_printed_commands() {
+    [WITH_PROXY, WITH_CONFINEMENT].iter().for_each(assert_undo_file_is_restored);
+}
+
+#[test]
+fn the_undo_scripts_of_0_5_0_and_0_6_0_run_with_the_programs_of_this_release() {
+    [WITH_PROXY, WITH_CONFINEMENT].iter().for_each(assert_undo_script_runs);
+}
+
+fn assert_undo_file_is_restored(release: &Release) {
+    let cluster = undo_target(release);
     let address = &cluster.nodes[0].client_address;
-    let expected = WITH_PROXY.expected();
+    let expected = release.expected();
     let mut command = Command::new(programs_folder().join("apexkv-client"));
     for argument in expected["undo_arguments"].as_array().expect("a list") {
         command.arg(argument.as_str().expect("a word").replace("ADDRESS", address).replace("FILE", "undo.jsonl"));
     }
     run_undo_command(&cluster, &mut command);
-    assert_redis_replies(&WITH_PROXY, address);
+    assert_redis_replies(release, address);
 }
 
 /// The node stands in for a Redis.
-#[test]
-fn the_undo_script_of_0_5_0_runs_with_the_programs_of_this_release() {
-    let cluster = undo_target(&WITH_PROXY);
+fn assert_undo_script_runs(release: &Release) {
+    let cluster = undo_target(release);
     let address = &cluster.nodes[0].client_address;
-    let mut script = WITH_PROXY.text("undo_script").replace("@PROGRAMS@", "$PROGRAMS");
+    let mut script = release.text("undo_script").replace("@PROGRAMS@", "$PROGRAMS");
     while script.contains("@ADDRESS@") {
         script = script.replacen("@ADDRESS@", &ports::reserve().to_string(), 1);
     }
@@ -393,5 +437,5 @@ fn the_undo_script_of_0_5_0_runs_with_the_programs_of_this_release() {
         shell.args(["undo.sh", "--to", url.as_str(), "--replace"]).env("PROGRAMS", programs_folder());
         run_undo_command(&cluster, &mut shell);
     }
-    assert_redis_replies(&WITH_PROXY, address);
+    assert_redis_replies(release, address);
 }

@@ -154,3 +154,20 @@ fn this_release_sends_and_understands_the_feature_bits_of_0_5_0() {
     }
     assert_released_frames("0.5.0/peer_greetings", &heads);
 }
+
+#[test]
+fn this_release_sends_and_understands_the_greetings_of_0_6_0() {
+    let greeting = Greeting::Hello(Box::new(Hello { features: HAS_LEADER, ..hello() }));
+    assert_eq!(decode(head(&greeting)).expect("a valid greeting"), greeting);
+    let mut heads = vec![head(&greeting)];
+    let refusal = Greeting::Refusal("restored".to_owned().into());
+    for has_leader in [false, true] {
+        let claim = SuccessorClaim { cluster: 7, has_leader, id: "kv1:8001".to_owned() };
+        let bytes = refusal.encode_with(Some(&claim)).expect("within the limits");
+        let frame = frame::read_head(&mut &bytes[..]).expect("a good frame").expect("not the end");
+        assert_eq!(SuccessorClaim::in_frame(&frame), Some(claim));
+        assert_eq!(decode(frame.head.clone()).expect("a valid greeting"), refusal);
+        heads.push(frame.head);
+    }
+    assert_released_frames("0.6.0/peer_greetings", &heads);
+}

@@ -90,6 +90,23 @@ fn this_release_sends_and_understands_the_node_stats_of_0_5_0() {
     assert_released_frames("0.5.0/node_stats_frames", &frames);
 }
 
+#[test]
+fn this_release_sends_and_understands_the_node_stats_of_0_6_0() {
+    let space =
+        SpaceReport { applied: 20, room: -21, slack: 22, exit: 23, floor: 24, tombstones: 25, is_cleaning: true };
+    let measured = PlacementReport { round_trip_ms: Some(26), chosen: Some((27, NodeId(28))) };
+    let mut frames = Vec::new();
+    for (space, placement) in [(Some(space), measured), (None, PlacementReport { round_trip_ms: None, chosen: None })] {
+        let sent = StatsExtras { space, placement: Some(placement), ..StatsExtras::default() };
+        let mut bytes = Vec::new();
+        encode(&mut bytes, &stats(), &sent).expect("it fits a frame");
+        let frame = frame::read(&mut &bytes[..]).expect("intact").expect("one frame");
+        assert_eq!(extras(&frame), Some(sent));
+        frames.push(bytes);
+    }
+    assert_released_frames("0.6.0/node_stats_frames", &frames);
+}
+
 /// Nodes of different releases read each other's stats, so these bytes must never change.
 #[test]
 fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {

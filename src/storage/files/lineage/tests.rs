@@ -18,3 +18,8 @@ fn notes_keep_their_names_and_no_other_file_passes_for_one() {
     }
     assert_eq!(split_link(&link_key(1, 2)), Some((1, 2)));
 }
+
+#[test]
+fn this_release_writes_the_links_of_0_6_0() {
+    crate::runtime::fixture::assert_released_frames("0.6.0/lineage_keys", &[link_key(1, 2)]);
+}

@@ -29,8 +29,17 @@ fn this_release_sends_and_understands_the_preamble_records_of_0_5_0() {
     for kind in [SubscriptionKind::Channel, SubscriptionKind::Pattern, SubscriptionKind::ShardChannel] {
         records.extend([Record::Subscribe(kind, b"news"), Record::Unsubscribe(kind, b"news")]);
     }
+    assert_released_records("0.5.0/proxy_preamble", &records);
+}
+
+#[test]
+fn this_release_sends_and_understands_the_preamble_records_of_0_6_0() {
+    assert_released_records("0.6.0/proxy_preamble", &[Record::CoversEvents]);
+}
+
+fn assert_released_records(name: &str, records: &[Record<'_>]) {
     let frames: Vec<Vec<u8>> = records.iter().map(bytes_of).collect();
-    assert_released_frames("0.5.0/proxy_preamble", &frames);
+    assert_released_frames(name, &frames);
     for frame in &frames {
         let Split::Args(args, _) = split(frame, &mut ParseProgress::default(), usize::MAX) else {
             panic!("not an array: {}", frame.escape_ascii())
