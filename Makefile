@@ -80,7 +80,8 @@ help-all:
 	@echo
 	@echo 'Inject faults:'
 	@echo '  chaos              loop writes on the running cluster until Ctrl-C, then verify'
-	@echo '  faults             break a cluster of its own in every way for 30 s, then check the history; report in target/faults.html'
+	@echo '  faults             break a cluster of its own in every way for 30 s, then check the history; report in target/faults.html;'
+	@echo '                     with MIXED=1, each start of a node or proxy gets this version or the last release (or OLD=DIR)'
 	@echo '  healing-test       break 3 and 5 nodes whose disks stay 60 % full: as root, or where user namespaces are allowed'
 	@echo '  failover           kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
 	@echo '  sim                simulate clusters with faults: KIND=all MINUTES=5 tries every kind of seeds, from a random seed on;'
@@ -95,13 +96,13 @@ help-all:
 	@echo '  etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo '  lua-test           compare the recorded Lua replies with redis-server 7.2; ARGS=--write records them again'
 	@echo '  record             record the replies of Redis and etcd in tests/commands again; read the diff before you commit'
-	@echo '  redis-tests        run the tests of redis-py (PART=redis-py), and libraries for Java and Go (PART=libraries); downloads them'
+	@echo '  redis-tests        run the tests of redis-py, or with PART=libraries those for Java and Go; downloads them'
 	@echo '  queue-tests        run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                     downloads them with npm and pip, and from conda-forge'
 	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy and of the proxy,'
 	@echo '                     and cut workers off: fifteen minutes; needs haproxy, and downloads the rest; ARGS=--help lists more parts'
 	@echo '  ray-test           run the control service of Ray through the proxy, and kill each node; downloads Ray with pip'
-	@echo '  etcd-tests         run etcdctl and kube-apiserver (PART=etcdctl), and libraries for Java and Go (PART=libraries); downloads them'
+	@echo '  etcd-tests         run etcdctl and kube-apiserver, or with PART=libraries the libraries for Java and Go; downloads them'
 	@echo '  move-test          move Redis and etcd in and back, with faults and under BullMQ, Sidekiq and kube-apiserver; needs etcd and Sidekiq'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                     ARGS=--help lists the parts'
@@ -253,9 +254,12 @@ demo: $(if $(NEW),,build)
 chaos: $(if $(NEW),,build)
 	@$(NATIVE_BIN)/apexkv-chaos $(ARGS)
 
+USE_EITHER_RELEASE = old=$(or $(abspath $(OLD)),$$($(BUILD_RELEASED))) && \
+	OLD_PROGRAMS=$$old NEW_PROGRAMS=$(abspath $(NATIVE_BIN)) APEXKV_SERVER=tests/upgrade/either-release.sh
 faults: $(if $(NEW),,build)
 	@mkdir -p $(BUILD)
-	@$(NATIVE_BIN)/apexkv-chaos run --faults all --report $(BUILD)/faults.html $(SEED:%=--seed %) $(ARGS)
+	@$(if $(MIXED),$(USE_EITHER_RELEASE)) \
+	$(NATIVE_BIN)/apexkv-chaos run --faults all --report $(BUILD)/faults.html $(SEED:%=--seed %) $(ARGS)
 
 # On a real disk: the system's folder for temporary files is often memory, where a sync costs nothing.
 SCRATCH ?= target
@@ -332,9 +336,9 @@ USE_REDIS = redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-server)) && PATH=$$(di
 bench-etcd: $(if $(NEW),,build) $(BUILD)/etcd-load
 	@$(FIND_APISERVER) && python3 -B tests/bench/compare_etcd.py $(COMPARISON) --kube-apiserver "$$apiserver" $(ARGS)
 
-# redis-tests and etcd-tests have two parts each. PART chooses one, and ARGS without PART is for the first.
+# redis-tests and etcd-tests have two parts each. The libraries need Go and a JDK, and run only with PART=libraries.
 IN_PART = case '$(PART)' in '' | $(1)) ;; libraries) exit 0 ;; *) echo 'make: PART is $(1) or libraries' >&2; exit 2 ;; esac;
-IN_LIBRARIES = test '$(or $(PART),$(if $(ARGS),,libraries))' = libraries || exit 0;
+IN_LIBRARIES = test '$(PART)' = libraries || exit 0;
 LIBRARIES = PYTHONPATH=tests/bench:tests/external/queues python3 -B tests/external/libraries/libraries.py \
 	--bin $(or $(NEW),$(BIN)) --build $(BUILD)/libraries --scratch-in $(SCRATCH)
 etcd-tests: $(if $(NEW),,build)

@@ -205,10 +205,10 @@ fn old_node_returns(cluster: &mut Cluster) {
     features_work(cluster);
 }
 
-/// The files of a directory, except for the two that count and name every start.
+/// The files of a directory, except for the two that count and name every start, and a note that old releases remove.
 fn files(node: &Node) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = std::fs::read_dir(&node.data).expect("it is ours").map(|entry| entry.expect("it is ours").path());
-    let paths = paths.filter(|path| !path.ends_with("identity") && !path.ends_with("lock"));
+    let paths = paths.filter(|path| !["identity", "lock", "space-counted.tmp"].iter().any(|name| path.ends_with(name)));
     paths.map(|path| (path.clone(), std::fs::read(path).expect("it is ours"))).collect()
 }
 
