@@ -326,6 +326,9 @@ pub(crate) struct ClusterArguments {
     /// Also serve the etcd API, at each node's peer port + 3000
     #[arg(long)]
     pub(crate) etcd: bool,
+    /// Start no proxy, and so leave port 6379 free
+    #[arg(long)]
+    pub(crate) no_proxy: bool,
     /// Show the nodes' whole log, and not only their warnings and errors
     #[arg(long)]
     pub(crate) verbose: bool,

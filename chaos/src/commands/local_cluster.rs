@@ -56,6 +56,7 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
         leader: None,
         greeted: false,
         read_leases: arguments.read_leases,
+        has_proxy: !arguments.no_proxy,
     };
     launcher.start_all(&data_dir, arguments.verbose)?;
     let outcome = launcher.watch(&stop);
@@ -81,6 +82,7 @@ struct Launcher {
     greeted: bool,
     /// Whether read leases are turned on once all nodes are up.
     read_leases: bool,
+    has_proxy: bool,
 }
 
 impl Launcher {
@@ -206,11 +208,13 @@ impl Launcher {
         if !etcd.is_empty() {
             self.say(format_args!("    etcdctl --endpoints {etcd} get greeting"));
         }
-        match self.start_proxy() {
-            Ok(address) => {
-                self.say(format_args!("For applications, a proxy that outlives any node: redis://{address}"))
+        if self.has_proxy {
+            match self.start_proxy() {
+                Ok(address) => {
+                    self.say(format_args!("For applications, a proxy that outlives any node: redis://{address}"))
+                }
+                Err(error) => self.say(format_args!("the proxy could not be started: {error}")),
             }
-            Err(error) => self.say(format_args!("the proxy could not be started: {error}")),
         }
         self.say(format_args!("In a browser: http://{}", self.cluster.members()[0].admin()));
     }
