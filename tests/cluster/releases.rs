@@ -16,8 +16,21 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_apexkv");
-const TOOLS: [&str; 11] =
-    ["backup", "certs", "check", "completions", "deploy", "doctor", "dump", "forget", "man", "proxy", "restore"];
+const TOOLS: [&str; 13] = [
+    "backup",
+    "certs",
+    "check",
+    "completions",
+    "deploy",
+    "doctor",
+    "dump",
+    "export",
+    "forget",
+    "man",
+    "proxy",
+    "restore",
+    "timeline",
+];
 const ROUTES: [&str; 11] = [
     "/",
     "/livez",

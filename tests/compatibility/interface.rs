@@ -12,7 +12,7 @@ use std::process::Command;
 pub(crate) type Facts = BTreeSet<String>;
 
 /// The releases that have lists. `APEXKV_RECORD` writes those of the last one.
-const RELEASES: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
 /// Defaults of limits that were raised on purpose. Whatever succeeded within them still does.
 const RAISED: [&str; 2] = ["--redis-timeout defaults to 900ms", "--max-value-bytes defaults to 16MiB"];

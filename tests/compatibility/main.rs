@@ -23,6 +23,9 @@ mod api_0_4_0;
 mod api_0_5_0;
 #[rustfmt::skip]
 #[allow(unused, clippy::all, reason = "generated, and only compiled")]
+mod api_0_6_0;
+#[rustfmt::skip]
+#[allow(unused, clippy::all, reason = "generated, and only compiled")]
 mod api_5e1ee27;
 
 use apexkv_client::testing::MemoryNode;
