@@ -174,6 +174,8 @@ fn disk_space(node: &Observed<'_>) -> Diagnosis {
     let free_now = node.metrics.disk_free_bytes.get();
     let free = free_now.min(disks.counted_free);
     if disks.refuses_producers {
+        // An earlier release may have filled the disk beyond the count.
+        let free = if free == 0 { free_now } else { free };
         let text = format!(
             "Its disk is full. The last {} are kept for deletes and for the workers of queues (--headroom-bytes). \
              Delete keys or enlarge the disk; refused writes then resume automatically.",
