@@ -344,7 +344,7 @@ fn the_archive_of_0_5_0_is_restored_whole() {
 fn assert_tenant_is_confined(cluster: &Cluster) {
     let mut redis = cluster.nodes[cluster.wait_leader().0].redis();
     let secret = WITH_CONFINEMENT.expected()["secret"].as_str().expect("a secret").to_owned();
-    assert_eq!(redis.run(&format!("AUTH tenant {secret}")), Reply::ok());
+    assert_eq!(redis.call(&["AUTH", "tenant", secret.as_str()]).expect("a reply"), Reply::ok());
     assert!(redis.wire("GET merged:counter").starts_with("-NOPERM"));
     assert_eq!(redis.run("SELECT 15"), Reply::ok());
     assert_eq!(redis.run("LRANGE merged:list 0 -1"), Reply::texts(&["a"]));

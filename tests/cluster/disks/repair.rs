@@ -10,6 +10,7 @@ use apexkv::storage::recovery::directory::Directory;
 use apexkv::storage::repair::OpenOutcome;
 use apexkv_client::{MemberProgress, MemberRequest};
 use byteorder::{ByteOrder, LE};
+use rustix::process::Signal;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -177,16 +178,35 @@ fn three_nodes_with_different_corrupt_entries_repair_each_other() {
     assert_all_there(&cluster);
 }
 
+/// Waits until each node has exited with code 7, and leaves all stopped. A node that exits is started again, as by
+/// systemd, because a slower node still needs its answer.
+fn wait_refusals(nodes: &mut [Node]) {
+    let mut has_refused = vec![false; nodes.len()];
+    wait_for("each node has refused to start", TIMEOUT, || {
+        for (node, has_refused) in nodes.iter_mut().zip(&mut has_refused) {
+            if !node.is_running() {
+                assert_eq!(node.wait_exit().code(), Some(7), "{}", node.output());
+                *has_refused = true;
+                node.start();
+            }
+        }
+        (!has_refused.contains(&false)).then_some(())
+    });
+    for node in nodes {
+        node.signal(Signal::TERM);
+        node.wait_exit();
+    }
+}
+
 #[test]
 fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
     let mut cluster = stopped_with_values(KEYS);
     let corrupted: Vec<(PathBuf, u64)> = (0..3).map(|node| corrupt(&cluster, node, 20)).collect();
     let before: Vec<Vec<PathBuf>> = cluster.nodes.iter().map(Node::segments).collect();
     cluster.nodes.iter_mut().for_each(Node::start);
-    for node in &mut cluster.nodes {
-        let status = node.wait_exit();
-        let said = node.output();
-        assert_eq!(status.code(), Some(7), "{said}");
+    wait_refusals(&mut cluster.nodes);
+    for node in &cluster.nodes {
+        let said = node.all_output();
         for text in
             ["00000001.log is corrupt at offset", "no node of the cluster has a good copy", "from a copy", "backup"]
         {
@@ -215,9 +235,7 @@ fn an_operator_can_put_files_back_if_no_other_node_has_their_entries() {
             .expect("quarantined"),
     );
     cluster.nodes.iter_mut().for_each(Node::start);
-    for node in &mut cluster.nodes[1..] {
-        assert_eq!(node.wait_exit().code(), Some(7), "{}", node.output());
-    }
+    wait_refusals(&mut cluster.nodes[1..]);
     cluster.nodes[0].wait_status("has quarantined its log", |status| status.0["lost_to_damage"].is_u64());
     cluster.nodes[0].stop();
     flip_byte(&corrupted[0].0, corrupted[0].1);
