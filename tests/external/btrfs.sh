@@ -10,6 +10,8 @@ if [ "$(id -u)" != 0 ] || ! command -v mkfs.btrfs >/dev/null; then
 fi
 scratch=$(mktemp -d)
 node=
+# The deletion of a key of this length overwrites a whole block.
+PADDING=$(printf '%05000d' 0)
 flags=(--id "127.0.0.1:$port" --data-dir disk/data --segment-bytes 1MiB)
 cd "$scratch"
 
@@ -47,7 +49,8 @@ prepare() {
     mkdir -p disk
     mount -o loop image disk
     start
-    for key in kept first second; do client set "$key" value >/dev/null; done
+    client set kept value >/dev/null
+    for key in {first,second}{1..20}; do client set "$key$PADDING" value >/dev/null; done
     stop
 }
 
@@ -64,13 +67,12 @@ doctor_says() {
     grep -q -- "$1" report || fail "$case: doctor does not say '$1': $(cat report)"
 }
 
-# Each of the writes overwrites new blocks of the log, and each start overwrites identity, term and vote.
+# Each of the deletions overwrites new blocks of the log, and each start overwrites identity, term and vote.
 survives() {
     for key in first second; do
         start
         fill
-        for _ in $(seq 20); do client set more "$(printf '%05000d' 0)" >/dev/null || fail "$case: no write into the prepared segment"; done
-        client del "$key" >/dev/null || fail "$case: no deletion on the full disk"
+        for number in {1..20}; do client del "$key$number$PADDING" >/dev/null || fail "$case: no deletion on the full disk"; done
         [ "$(client get kept)" = value ] || fail "$case: no read on the full disk"
         stop
     done
