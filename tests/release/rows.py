@@ -13,6 +13,8 @@ STAGES = ["slice", "test", "search", "install", "soak", "figures"]
 MANUAL = ["docs", "README.md", "CHANGELOG.md"]
 # The row that builds the programs, and the input of the rows that get them as NEW.
 PROGRAMS = "programs"
+# The same files, for rows that build them in their own way.
+CRATES = "crates"
 
 
 @dataclass(frozen=True)
@@ -77,7 +79,7 @@ class Table:
 
     def files(self, name: str, tracked: dict[str, str]) -> dict[str, str]:
         """Returns the files of one input, each with its version."""
-        if name == PROGRAMS:
+        if name in (PROGRAMS, CRATES):
             return {path: version for source in self.rows[PROGRAMS].inputs for path, version in self.files(source, tracked).items()}
         if name == "code":
             # Without the table, because a change of one row must not outdate the others.

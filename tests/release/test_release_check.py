@@ -72,18 +72,19 @@ class ReleaseCheck(unittest.TestCase):
 
     def test_a_change_outdates_only_the_rows_that_read_it(self) -> None:
         rows = [row("test.unit"), row("test.drive", "$NEW/server", inputs=["programs"]), row("test.read", inputs=["manual"])]
+        rows.append(row("test.seeds", inputs=["crates"]))
         self.table(*rows)
-        self.assertEqual(self.check(passes=True), "programs unit drive read")
-        for path, outdated in {"docs/page.md": "read", "tests/script": "unit", "src/server": "programs unit drive"}.items():
+        self.assertEqual(self.check(passes=True), "programs unit drive read seeds")
+        for path, outdated in {"docs/page.md": "read", "tests/script": "unit", "src/server": "programs unit drive seeds"}.items():
             self.commit({path: "true # changed"})
             self.assertEqual(self.check("ARGS=--list", passes=False), "")
             self.assertEqual(self.reported("outdated"), outdated)
             self.assertEqual(self.check(passes=True), outdated)
-        self.table(*rows[:2], row("test.read", "true again", inputs=["manual"]))
+        self.table(*rows[:2], row("test.read", "true again", inputs=["manual"]), rows[3])
         self.assertEqual(self.check(passes=True), "read")
         (self.toys / "rustc").unlink()
         (self.toys / "rustc").symlink_to("/bin/true")
-        self.assertEqual(self.check(passes=True), "programs unit drive read")
+        self.assertEqual(self.check(passes=True), "programs unit drive read seeds")
 
     def test_a_row_sees_only_the_commit(self) -> None:
         spoil = row("test.spoil", "echo false | tee src/server target/release/server")

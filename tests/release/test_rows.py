@@ -61,7 +61,7 @@ class Rows(unittest.TestCase):
         self.assertEqual([name for name in inputs if not self.table.files(name, tracked)], [])
 
     def test_each_row_that_may_run_the_server_depends_on_its_source(self) -> None:
-        others = {row.name for row in self.table.rows.values() if not {"code", "programs", "src"} & set(row.inputs)}
+        others = {row.name for row in self.table.rows.values() if not {"code", "crates", "programs", "src"} & set(row.inputs)}
         self.assertEqual(others, {"alerts-test", "chart-test", "lua-test"})
 
     def test_no_part_of_a_script_is_omitted(self) -> None:
