@@ -33,6 +33,14 @@ def interrupt_at_end_of_input(group: int, has_ended: threading.Event) -> None:
             os.killpg(group, signal.SIGKILL)
 
 
+def reap_until_exit(command: int) -> int:
+    """Reaps orphans as init does, because a program that waits for a daemon takes a zombie for alive."""
+    while True:
+        child, status = os.wait()
+        if child == command:
+            return os.waitstatus_to_exitcode(status)
+
+
 def main() -> int:
     # Orphans become children of this process.
     if ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
@@ -44,7 +52,7 @@ def main() -> int:
     try:
         command = subprocess.Popen(["bash", "-c", sys.argv[1]], stdin=subprocess.DEVNULL, start_new_session=True)
         threading.Thread(target=interrupt_at_end_of_input, args=(command.pid, has_ended), daemon=True).start()
-        code = command.wait()
+        code = reap_until_exit(command.pid)
         return code if code >= 0 else 128 - code
     finally:
         has_ended.set()

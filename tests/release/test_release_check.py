@@ -86,6 +86,12 @@ class ReleaseCheck(unittest.TestCase):
         (self.toys / "rustc").symlink_to("/bin/true")
         self.assertEqual(self.check(passes=True), "programs unit drive read seeds")
 
+    def test_a_daemon_that_has_ended_leaves_no_zombie(self) -> None:
+        wait = "for _ in $(seq 200); do test -e /proc/$daemon || exit 0; sleep 0.1; done; false"
+        self.table(row("test.daemon", f"daemon=$(sleep 0.1 & echo $!); {wait}"))
+        self.assertEqual(self.check("ARGS=daemon", passes=False), "daemon")
+        self.assertEqual(self.reported("passed"), "daemon")
+
     def test_a_row_sees_only_the_commit(self) -> None:
         spoil = row("test.spoil", "echo false | tee src/server target/release/server")
         self.table(spoil, row("test.drive", "sh src/server && $NEW/server && make toy FIRST=1", inputs=["programs"]))
