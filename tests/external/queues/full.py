@@ -56,6 +56,14 @@ class SmallCluster(ApexKV):
                 time.sleep(0.03)
         return accepted
 
+    def call_across_restart(self, pipeline: Pipeline) -> str:
+        """A follower that has fallen behind on a full disk may drop its files, and restart."""
+        try:
+            return call(self.port, pipeline)
+        except ConnectionRefusedError:
+            self.wait_ready()
+            return call(self.port, pipeline)
+
     def wait_for_space(self) -> None:
         """Waits until merges have freed half of each disk, and writes are accepted.
 
@@ -146,9 +154,9 @@ def pop_without_headroom(scratch: Scratch, options: Namespace) -> str:
     cluster = SmallCluster(scratch, options.server, ["--headroom-bytes", "0"])
     items = cluster.fill(lambda number: [["RPUSH", "queue", f"{number:050000}"]])
     for _ in range(200):
-        call(cluster.port, [["PUBLISH", "news", "x" * 10_000]])
+        cluster.call_across_restart([["PUBLISH", "news", "x" * 10_000]])
     for number in range(items):
-        popped = call(cluster.port, [["LPOP", "queue"]])
+        popped = cluster.call_across_restart([["LPOP", "queue"]])
         if popped != f"{number:050000}":
             raise Failure(f"pop {number} has returned item {popped[-10:]}")
     cluster.wait_for_space()
