@@ -66,7 +66,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) use crate::protocols::etcd::EtcdMetrics;
 pub(crate) use messenger::Messenger;
-pub(crate) use protocols::Protocols;
+pub(crate) use protocols::{Protocols, begins_with_blocking_pop};
 
 pub(crate) struct FrontendConfig {
     pub(crate) listeners: Vec<TcpListener>,

@@ -56,6 +56,11 @@ impl Protocols {
     }
 }
 
+/// For the input of a proxied connection. Only Redis clients use the proxy.
+pub(crate) fn begins_with_blocking_pop(input: &[u8]) -> bool {
+    resp::begins_with_blocking_pop(input)
+}
+
 /// The threads that redeliver popped items and expire fields, which only Redis clients have. Dropping them stops them.
 pub(super) struct Sweepers {
     _redelivery: StoppableThread,

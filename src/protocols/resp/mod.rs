@@ -103,6 +103,17 @@ const TOO_MANY_ARGUMENTS: &str =
     "so many arguments need feature level 3; split the request, or run `apexkv-client upgrade`";
 /// How often a subscriber's thread checks whether the leader has changed.
 const SUBSCRIBER_POLL: Duration = Duration::from_millis(500);
+/// Enough for a pop from a thousand queues.
+const POP_BYTES_MAX: usize = 64 << 10;
+
+/// Whether these bytes begin with a whole request that takes an item, and waits if there is none.
+pub(crate) fn begins_with_blocking_pop(bytes: &[u8]) -> bool {
+    let start = &bytes[..bytes.len().min(POP_BYTES_MAX)];
+    let Split::Args(args, _) = split(start, &mut ParseProgress::default(), POP_BYTES_MAX) else { return false };
+    let Some(command) = commands::find(&args[0]) else { return false };
+    let is_pop = command.has(flags::BLOCKS) && command.has(flags::WRITE);
+    is_pop && has_arity(args.len(), command.arity) && Awaited::of(command, &args).is_some()
+}
 
 /// One connection.
 pub(crate) struct Resp {

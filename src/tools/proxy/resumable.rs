@@ -1,11 +1,12 @@
-//! One connection of an application, through all its attachments. It uses no threads, sockets or clocks, and looks into
-//! neither requests nor replies.
+//! One connection of an application, through all its attachments. It uses no threads, sockets or clocks. It never
+//! looks into replies, and into requests only during a drain.
 
 use super::byte_queue::ByteQueue;
 use super::view::{ClusterView, Drain};
 use crate::connection::attachment::frames::{
     Checkpoint, Demand, FrameKind, Greeting, OPENING, PAYLOAD_BYTES_MAX, SMALL_PAYLOAD_BYTES, TEXT_BYTES_MAX,
 };
+use crate::frontend::begins_with_blocking_pop;
 use crate::storage::files::fields::Malformed;
 use crate::storage::files::origin::ATTACHMENTS_MAX;
 
@@ -139,6 +140,8 @@ pub(crate) struct Resumable {
     is_blocked: bool,
     /// Whether a drain has asked a leader to give up the blocked command.
     has_cancelled: bool,
+    /// Whether a drain keeps the input from the leader, because the input begins with a blocking pop.
+    withholds_pop: bool,
     cursor: Vec<u8>,
     preamble: Vec<u8>,
     awaits_pushes: bool,
@@ -277,9 +280,10 @@ impl Resumable {
         if self.is_streaming { Err(Close::BrokenReply) } else { Ok(()) }
     }
 
-    /// Whether a drain has cancelled the blocked command, which has taken nothing. The application goes on waiting.
+    /// Whether a drain has cancelled or withheld a blocking command, which has taken nothing. The application goes on
+    /// waiting.
     fn is_parked(&self) -> bool {
-        self.has_cancelled && self.is_blocked && !self.may_have_run
+        self.withholds_pop || (self.has_cancelled && self.is_blocked && !self.may_have_run)
     }
 
     /// Fails once the connection can end without leaving a request in doubt. The caller must just have read the
@@ -288,6 +292,8 @@ impl Resumable {
         if drain == Drain::WithoutInput {
             self.input.truncate(self.sent_to_any);
         }
+        // With a backlog, a pop never blocks. Its worker would take new jobs until the close cut one off.
+        self.withholds_pop = self.sent_to_any == 0 && begins_with_blocking_pop(self.input.bytes());
         let has_not_run = drain == Drain::WithoutInput && !self.may_have_run && self.is_paused;
         if drain != Drain::WithoutPops && (self.input.is_empty() || self.is_parked() || has_not_run) {
             return Err(Close::Drain);

@@ -52,7 +52,7 @@ pub(crate) struct Route {
 pub(crate) enum Drain {
     #[default]
     Off,
-    /// A command that blocks gets no more items, so that workers finish their jobs before their connections end.
+    /// A command that can block gets no more items, so that workers finish their jobs before their connections end.
     WithoutPops,
     /// A connection ends once all its input is answered.
     BetweenRequests,

@@ -86,6 +86,25 @@ fn a_command_has_taken_effect_exactly_if_a_stopping_proxy_has_answered_it() {
 }
 
 #[test]
+fn a_stopping_proxy_gives_a_worker_no_job_of_a_backlog() {
+    let (cluster, tap, mut proxy) = start_without_stop_time();
+    let mut direct = cluster.nodes[0].redis();
+    run_all(&mut direct, "RPUSH backlog first second");
+    let mut worker = proxy.redis();
+    let pop = "BLMOVE backlog running LEFT RIGHT 0";
+    assert_eq!(worker.run(pop), Reply::text("first"));
+    let idle_worker = block(&cluster, &tap, proxy.redis());
+    proxy.signal(Signal::TERM);
+    wait_until("the drain has begun", || cluster.nodes[0].metric("blocked_clients") == 0);
+    // Ignore errors: the connection may have ended already.
+    let _ = worker.send(&[pop]);
+    assert_closed(worker);
+    assert_closed(idle_worker);
+    assert!(proxy.child.wait().is_ok_and(|status| status.success()));
+    assert_eq!(direct.wire("LLEN backlog"), ":1");
+}
+
+#[test]
 fn a_stopping_proxy_fetches_the_lost_reply_of_a_pop() {
     let (cluster, tap, mut proxy) = start_without_stop_time();
     let mut worker = block(&cluster, &tap, proxy.redis());

@@ -102,6 +102,57 @@ fn a_drain_parks_a_cancelled_pop_until_it_closes_the_connections() {
 }
 
 #[test]
+fn a_drain_withholds_only_input_that_begins_with_a_blocking_pop() {
+    let pops = [
+        "*3\r\n$5\r\nblpop\r\n$1\r\nq\r\n$1\r\n0\r\n",
+        "BRPOP a b 1\n",
+        "BLMOVE a b LEFT RIGHT 405\nPING\n",
+        "BRPOPLPUSH a b 0\n",
+        "BLMPOP 0 1 q LEFT\n",
+        "BZPOPMIN q 5\n",
+        "BZPOPMAX q 5\n",
+        "BZMPOP 0 1 q MIN\n",
+        "XREADGROUP GROUP g c BLOCK 0 STREAMS s >\n",
+    ];
+    let others = [
+        "LPOP q\n",
+        "INCR n\nBLPOP q 0\n",
+        "XREAD BLOCK 0 STREAMS s $\n",
+        "XREADGROUP GROUP g c STREAMS s >\n",
+        "BLPOP\n",
+        "BLPOP q soon\n",
+        "*3\r\n$5\r\nblpop\r\n",
+        "*x\r\n",
+    ];
+    for input in pops.iter().chain(&others) {
+        let mut connection = Resumable::new(7);
+        attach(&mut connection, 1);
+        reach(&mut connection, READY);
+        connection.input.tail().extend_from_slice(input.as_bytes());
+        let mut out = Vec::new();
+        assert_eq!(connection.drain(Drain::WithoutPops, &mut out), Ok(()));
+        assert_eq!(connection.pass_input(9, &mut out), Ok(()));
+        let is_closed = connection.drain(Drain::BetweenRequests, &mut out) == Err(Close::Drain);
+        assert_eq!((out.is_empty(), is_closed), (pops.contains(input), pops.contains(input)), "{input}");
+    }
+}
+
+#[test]
+fn a_drain_resends_a_pop_that_a_lost_leader_may_have_run() {
+    let mut connection = Resumable::new(7);
+    attach(&mut connection, 1);
+    reach(&mut connection, READY);
+    connection.input.tail().extend_from_slice(b"BLPOP q 0\n");
+    assert_eq!(connection.pass_input(9, &mut Vec::new()), Ok(()));
+    attach(&mut connection, 2);
+    reach(&mut connection, Checkpoint { is_settled: false, ..READY });
+    let mut out = Vec::new();
+    assert_eq!(connection.drain(Drain::BetweenRequests, &mut out), Ok(()));
+    assert_eq!(connection.pass_input(9, &mut out), Ok(()));
+    assert!(out.ends_with(b"BLPOP q 0\n"));
+}
+
+#[test]
 fn a_drain_resends_a_cancelled_pop_whose_reply_is_in_the_log() {
     let mut connection = with_cancelled_pop();
     reach(&mut connection, Checkpoint { is_settled: false, ..READY });
