@@ -51,10 +51,16 @@ impl<C: Clone> Replica<C> {
         // Every log has an active and a prepared segment. The index stands in for the hints.
         let least_log_bytes = 2 * self.log.usual_bytes();
         let reserve_bytes = 2 * self.log.output_bytes;
-        let file_bytes_max = member.room?.saturating_sub(store.index_bytes() + least_log_bytes + reserve_bytes);
+        let room = member.room?.saturating_sub(store.index_bytes() + least_log_bytes);
+        let mut file_bytes_max = room.saturating_sub(reserve_bytes);
         let can_fit = store.live_bytes() + least_log_bytes <= file_bytes_max;
+        let needs_snapshot = next < self.log.first();
+        if needs_snapshot {
+            // The follower has taken none of the offers, so it may count more than this estimate.
+            file_bytes_max = file_bytes_max.min(room.saturating_sub(self.log.snapshot_overhead_max()));
+        }
         let is_too_large = self.maintenance.disk_bytes > file_bytes_max;
-        let is_stuck = if next < self.log.first() { is_too_large } else { self.node.is_peer_full(peer) };
+        let is_stuck = if needs_snapshot { is_too_large } else { self.node.is_peer_full(peer) };
         let through = if is_too_large { self.applier.applied() } else { next };
         (can_fit && is_stuck).then_some(LogRelease {
             through,

@@ -8,6 +8,7 @@ use crate::storage::files::hint;
 use crate::storage::files::manifest::{FILES_MAX, room_beside};
 use crate::storage::files::record::MAX_VALUE;
 use crate::storage::files::segment::{HEADER_BLOCK, data_id_of, id_of};
+use crate::storage::log::Log;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
@@ -36,6 +37,15 @@ pub(crate) enum ManifestFit {
     Crowded,
     OnlyWithoutQuarantine,
     Never,
+}
+
+impl Log {
+    /// The most that [`SnapshotMaker::room_for`] demands beyond this log's files and hints, on a node with the same flags.
+    pub(crate) fn snapshot_overhead_max(&self) -> u64 {
+        let files = (self.files.len() + self.segments.len()) as u64;
+        // The lengths of the files include their header blocks.
+        files * (FILE_OVERHEAD - HEADER_BLOCK) + self.reserve.bytes()
+    }
 }
 
 impl SnapshotMaker {

@@ -10,6 +10,12 @@ fn a_small_disk_refuses_a_snapshot_although_hints_are_withheld() {
     assert!(report.counts.snapshots_full > 0, "{report:?}");
 }
 
+/// In this seed, a follower lacks its reserve, and the leader has many short files.
+#[test]
+fn a_leader_shrinks_a_snapshot_that_is_only_a_little_too_large() {
+    run_or_panic(&Plan::with_absences(581_821_242).deployed());
+}
+
 #[test]
 fn the_same_seed_gives_the_same_run() {
     let rolls_back =
