@@ -4,7 +4,7 @@
 use apexkv::peers::snapshot_room::NoRoom;
 
 use crate::simulation::faults::scarce::consume_all;
-use crate::simulation::plan::{Death, MILLISECOND, SECOND, ScarcityPlan};
+use crate::simulation::plan::{MILLISECOND, SECOND, ScarcityPlan};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
@@ -216,7 +216,7 @@ fn no_room(world: &World, node: usize) -> Option<&NoRoom> {
 
 fn kill(world: &mut World, nodes: &[usize]) {
     for node in nodes {
-        world.die(*node, Death::Kill, None);
+        world.hold_down(*node);
     }
 }
 

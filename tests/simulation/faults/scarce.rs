@@ -35,7 +35,7 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u6
     }
     let (dead, survivors) = running.split_at(spare);
     for node in dead {
-        world.die(*node, Death::Kill, None);
+        world.hold_down(*node);
     }
     if dies_early {
         fill(world);

@@ -480,6 +480,7 @@ impl World {
         }
         match event {
             SimEvent::Process { node, incarnation, step } => self.process_step(node, incarnation, step),
+            SimEvent::Start(node) if self.members[node].is_held_down => {}
             SimEvent::Start(node) => self.start(node),
             SimEvent::Hello(handshake) => self.hello_arrives(handshake),
             SimEvent::Welcome(handshake) => self.welcome_arrives(handshake),

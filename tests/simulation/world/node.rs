@@ -264,6 +264,8 @@ pub(crate) struct SimulatedNode {
     /// Whether the node is out of service: it refused to start, was rejected or removed, or lost its disk. Only
     /// remounting its disk ends this.
     pub(crate) gone: bool,
+    /// Whether the node stays down until a script starts it. Restarts that earlier faults have scheduled are ignored.
+    pub(crate) is_held_down: bool,
 }
 
 impl SimulatedNode {
@@ -295,6 +297,7 @@ impl SimulatedNode {
             copy: None,
             rolled_back: None,
             gone: false,
+            is_held_down: false,
         }
     }
 

@@ -34,6 +34,7 @@ impl World {
         if member.process.is_some() || member.repairing.is_some() || member.gone {
             return;
         }
+        member.is_held_down = false;
         member.powered = true;
         member.incarnations += 1;
         if member.wiped {
@@ -144,6 +145,12 @@ impl World {
         if let Some(down) = down {
             self.schedule(self.now + down, SimEvent::Start(node));
         }
+    }
+
+    /// Kills a node's process. The node stays down until the next call of [`Self::start`].
+    pub(crate) fn hold_down(&mut self, node: usize) {
+        self.die(node, Death::Kill, None);
+        self.members[node].is_held_down = true;
     }
 
     /// Kills a node's process, and takes the node out of service.
