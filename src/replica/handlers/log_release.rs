@@ -55,9 +55,10 @@ impl<C: Clone> Replica<C> {
         let mut file_bytes_max = room.saturating_sub(reserve_bytes);
         let can_fit = store.live_bytes() + least_log_bytes <= file_bytes_max;
         let needs_snapshot = next < self.log.first();
-        if needs_snapshot {
-            // The follower has taken none of the offers, so it may count more than this estimate.
-            file_bytes_max = file_bytes_max.min(room.saturating_sub(self.log.snapshot_overhead_max()));
+        // A follower that waits for so long may count more overhead, and may lack its reserve. If the whole reserve
+        // does not fit beside the live data, no merge could help such a follower.
+        if needs_snapshot && store.live_bytes() + self.log.reserve.bytes() <= room {
+            file_bytes_max = file_bytes_max.min(room.saturating_sub(self.log.snapshot_overhead()));
         }
         let is_too_large = self.maintenance.disk_bytes > file_bytes_max;
         let is_stuck = if needs_snapshot { is_too_large } else { self.node.is_peer_full(peer) };

@@ -438,6 +438,25 @@ fn releases_that_do_not_help_become_rare() {
 }
 
 #[test]
+fn a_large_reserve_causes_a_release_only_if_it_fits_beside_the_live_data() {
+    let (mut leading, missed) = with_full_follower();
+    leading.third_has_room(None);
+    leading.pass(2_000);
+    assert!(leading.first() > missed + 1, "the follower needs a snapshot");
+    leading.sending = Some(Vec::new());
+    leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+    let room = 48 << 20;
+    leading.third_has_room(Some(room));
+    let replica = &mut leading.node.replica;
+    let spare_bytes = room - replica.data_bytes();
+    for (reserve_bytes, is_released) in [(spare_bytes, false), (spare_bytes - (3 << 20), true)] {
+        replica.log.reserve.resize(reserve_bytes).expect("the disk works");
+        replica.update_log_release();
+        assert_eq!(replica.retention.release.is_some(), is_released, "with a reserve of {reserve_bytes} bytes");
+    }
+}
+
+#[test]
 fn a_full_follower_of_an_old_release_gets_neither_early_offers_nor_extra_log() {
     let (mut leading, missed) = with_full_follower();
     leading.node.replica.limits.retain_log_bytes = 4 * RETAINED;

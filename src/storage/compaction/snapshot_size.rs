@@ -40,8 +40,9 @@ pub(crate) enum ManifestFit {
 }
 
 impl Log {
-    /// The most that [`SnapshotMaker::room_for`] demands beyond this log's files and hints, on a node with the same flags.
-    pub(crate) fn snapshot_overhead_max(&self) -> u64 {
+    /// Estimates how much [`SnapshotMaker::room_for`] demands beyond this log's files and hints, on a node that has the
+    /// same flags and lacks its reserve.
+    pub(crate) fn snapshot_overhead(&self) -> u64 {
         let files = (self.files.len() + self.segments.len()) as u64;
         // The lengths of the files include their header blocks.
         files * (FILE_OVERHEAD - HEADER_BLOCK) + self.reserve.bytes()
