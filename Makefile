@@ -545,8 +545,13 @@ memory-test: $(if $(NEW),,build)
 
 .PHONY: memory-crowd memory-audit memory-sizes memory-connections memory-counts
 MEMORY_SCRIPT = PYTHONPATH=tests/bench python3 -B tests/memory/$(1).py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH)
-memory-crowd memory-audit: $(if $(NEW),,build)
-	@$(call MEMORY_SCRIPT,$(@:memory-%=%)) $(SEED:%=--seed %) $(ARGS)
+memory-crowd: $(if $(NEW),,build)
+	@$(call MEMORY_SCRIPT,crowd) $(SEED:%=--seed %) $(ARGS)
+
+# Only a debug build audits its memory.
+memory-audit: BIN = $(BUILD)/debug
+memory-audit: $(if $(NEW),,differential-build)
+	@$(call MEMORY_SCRIPT,audit) $(SEED:%=--seed %) $(ARGS)
 
 memory-connections memory-counts: $(if $(NEW),,build)
 	@$(call MEMORY_SCRIPT,$(@:memory-%=%)) $(ARGS)

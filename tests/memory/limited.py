@@ -123,7 +123,8 @@ class Nodes(ApexKV):
 
     def require_metrics(self, names: Sequence[str]) -> None:
         if missing := [f"apexkv_{name}" for name in names if name not in self.metrics(0)]:
-            raise Failure(f"/metrics lacks {', '.join(missing)}; for a release before 0.5.0, add --without-ledger")
+            remedy = "the audit needs a debug build, and a release before 0.5.0 needs --without-ledger"
+            raise Failure(f"/metrics lacks {', '.join(missing)}; {remedy}")
 
     def idle_metrics(self, node: int) -> dict[str, int]:
         """Waits until the node's clients have gone and their grants have returned. A leak is a Failure only once."""
