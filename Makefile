@@ -434,8 +434,9 @@ sanitize-quick: cargo
 
 # In a namespace of its own even as root, so that no mount outlives it.
 fulldisk: cargo
+	$(CARGO) build --workspace --bins
 	@APEXKV_SMALL_DISKS=mounted unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
-	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
+	$(CARGO) test --workspace --test cluster full_disk $(ARGS)
 
 # It uses the programs that `make proof` has built anyway, or those in NEW=DIR. In a debug build, every second node has responders.
 healing-test: $(if $(NEW),,differential-build)
