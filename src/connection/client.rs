@@ -622,6 +622,7 @@ impl ConnectedClient {
     pub(crate) fn sync_subscriptions(&mut self, subscriptions: Option<&Subscriptions>, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let sequence = self.node().shared.channels.sync();
+        step::pause();
         let confirm = |leader| subscriptions.is_none_or(|subscriptions| subscriptions.confirm(sequence, leader));
         while Instant::now() < deadline {
             match self.host.route() {

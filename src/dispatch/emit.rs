@@ -3,8 +3,9 @@
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
+use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step;
-use crate::runtime::memory::{exceeds_reply_buffer, reply_buffer};
+use crate::runtime::memory::{Claim, exceeds_reply_buffer, reply_buffer};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
@@ -118,6 +119,7 @@ impl<'a> Emitter<'a> {
         let mut memory = node.outlet.memory.output.reservation();
         memory.resize(streamed.memory());
         let length = streamed.remaining();
+        let translation_bytes = streamed.translation_bytes();
         let began = Instant::now();
         while streamed.remaining() > 0 {
             self.flush(slot)?;
@@ -125,6 +127,8 @@ impl<'a> Emitter<'a> {
                 self.pipeline.replies.evict_slow_reader();
                 return Err(Closed);
             }
+            // Ignore errors: the client may have a part of the reply.
+            let _ = step::cover(Claim::Read, translation_bytes, LASTING_SHORTAGE);
             if !streamer.copy(&mut streamed, &mut self.current.bytes, reply_buffer(CHUNK_BYTES)) {
                 self.pipeline.replies.close();
                 return Err(Closed);

@@ -27,7 +27,7 @@ use crate::service::session::SharedState;
 use crate::service::users::caller::Principal;
 use crate::storage::files::fields::Malformed;
 use apexkv_client::protocol::Status;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::Thread;
@@ -229,14 +229,13 @@ impl ForwardedBatch {
         let mut deposed_since = None;
         let mut granted_at = self.sent;
         let mut log_poll = LOG_POLL_MIN;
-        let mut may_still_run = false;
-        let state = loop {
+        let (mut state, given_up) = loop {
             let mut state = replies.state.lock();
             if let Some(progress) = state.progress {
                 pipeline.note_progress(progress);
             }
             if state.is_complete {
-                break state;
+                break (state, None);
             }
             if state.end.is_none() && state.consumed >= CREDIT_BYTES / 2 {
                 state.grant = None;
@@ -278,10 +277,7 @@ impl ForwardedBatch {
             state.may_use_feed = may_use_feed(self.message_path, pipeline);
             if !replies.must_wait(&state, status) {
                 status.end = Some(*state.end.get_or_insert_with(|| self.link.give_up(self.id)));
-                // The entries that have decided the fates may have changed the path of messages.
-                state.may_use_feed = may_use_feed(self.message_path, pipeline);
-                may_still_run = replies.give_up(&mut state, status, &pipeline.node.shared, pipeline.node.level())?;
-                break state;
+                break (state, Some(status));
             }
             state.waiter = Some(std::thread::current());
             drop(state);
@@ -294,6 +290,13 @@ impl ForwardedBatch {
                 std::thread::park_timeout(left.min(POLL_INTERVAL));
             }
         };
+        let _step = (state.answered < replies.requests.len()).then(|| replies.cover_unanswered(&mut state));
+        let mut may_still_run = false;
+        if let Some(status) = given_up {
+            // The entries that have decided the fates may have changed the path of messages.
+            state.may_use_feed = may_use_feed(self.message_path, pipeline);
+            may_still_run = replies.give_up(&mut state, status, &pipeline.node.shared, pipeline.node.level())?;
+        }
         let rest = replies.requests[state.answered..].to_vec();
         if let Some(answered) = state.progress {
             pipeline.note_progress(answered);
@@ -394,6 +397,20 @@ impl BatchReplies {
         if !state.is_complete {
             state.grant = grant;
         }
+    }
+
+    /// Begins the step that answers requests from the log, and copies the others for a resend. The link no longer
+    /// changes the state, because the batch is complete or has ended.
+    fn cover_unanswered(&self, state: &mut MutexGuard<'_, ReplyProgress>) -> Step {
+        let request_bytes: usize = self.requests[state.answered..].iter().map(Request::memory).sum();
+        let reply_bytes = state.inquiry.as_ref().map_or(0, Inquiry::reply_bytes);
+        state.grant = None;
+        MutexGuard::unlocked(state, || {
+            let step = Step::begin();
+            // Ignore errors: the requests may have run.
+            let _ = step::cover(Claim::Request, COPIES * request_bytes + 2 * reply_bytes, LASTING_SHORTAGE);
+            step
+        })
     }
 
     /// Answers the unanswered requests before `end`, which have not run, with their protocol's reply or with an error.

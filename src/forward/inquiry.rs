@@ -28,6 +28,12 @@ impl Inquiry {
         look(&mut self.outcomes.lock().fates(self.first))
     }
 
+    /// Returns the size of the replies that the log has brought before the link.
+    pub(super) fn reply_bytes(&self) -> usize {
+        let bytes_of = |fate: &Fate| if let Fate::Replied { bytes, .. } = fate { bytes.len() } else { 0 };
+        self.with_fates(|fates| fates.map(bytes_of).sum())
+    }
+
     /// See [`Outcomes::take_fates`].
     pub(super) fn into_fates(self) -> Vec<Fate> {
         self.outcomes.lock().take_fates(self.first)

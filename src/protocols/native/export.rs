@@ -6,12 +6,15 @@ use crate::dispatch::admin::pin_state;
 use crate::dispatch::backup::{IDLE_MAX, RATE_MIN, TIME_MIN};
 use crate::protocols::export::{self, ExportReader};
 use crate::replica::permissions::Permissions;
+use crate::runtime::grants::step::{self, Step};
+use crate::runtime::memory::Claim;
 use crate::service::budgets::export_slots::{ExportSlot, Exporter};
 use crate::service::fault::Fault;
 use crate::service::limits::{EXPORT_UNDO_BYTES_MIN, EXPORT_UNDO_SHARE};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::users::identity::DEFAULT;
+use crate::storage::files::reserved::DATABASE_COUNT;
 use crate::storage::index::pinned::PinnedIndex;
 use apexkv_client::protocol::BACKUP_PART_BYTES;
 use apexkv_client::text::escape;
@@ -123,6 +126,10 @@ fn open(
     if prefixes.is_empty() {
         return Err(client.session.caller.principal().denial());
     }
+    let _step = Step::begin();
+    // Each prefix gets a start and an end in each database.
+    let range_bytes = 2 * usize::from(DATABASE_COUNT) * prefixes.iter().map(|prefix| prefix.len()).sum::<usize>();
+    step::cover(Claim::Request, range_bytes, node.shared.limits.longer_timeout())?;
     let owner = if permissions.include(Need::Admin) {
         Exporter::Admin
     } else {

@@ -83,6 +83,11 @@ pub(super) fn kind_of(command: &str) -> SubscriptionKind {
     }
 }
 
+/// Waits until the current step may copy each name, announce it, and confirm it.
+fn cover_names(client: &ConnectedClient, args: &Args<'_>) -> Result<(), Fault> {
+    Ok(step::cover(Claim::Request, 4 * args.working_memory(), client.node().shared.limits.longer_timeout())?)
+}
+
 pub(super) fn run(
     state: &mut RespState,
     client: &mut ConnectedClient,
@@ -98,11 +103,8 @@ pub(super) fn run(
         await_published(state, client, input)?;
     }
     let _step = Step::begin();
-    // Each name is copied, and gets a confirmation.
-    if let Err(shortage) =
-        step::cover(Claim::Request, 4 * args.working_memory(), client.node().shared.limits.longer_timeout())
-    {
-        client.reply(format, Fault::from(shortage));
+    if let Err(fault) = cover_names(client, args) {
+        client.reply(format, fault);
         return Ok(Flow::Continue);
     }
     let names: Vec<Box<[u8]>> = args.from(1).map(Box::from).collect();
@@ -145,6 +147,11 @@ pub(super) fn run(
             return Ok(Flow::Continue);
         }
     }
+    // Each wait for the leader ends the grant.
+    if let Err(fault) = cover_names(client, args) {
+        client.reply(format, fault);
+        return Ok(Flow::Continue);
+    }
     let subscriptions = state.subscriptions.get_or_insert_with(|| new_subscriptions(client, state.sentinel.as_ref()));
     // Messages wait for this slot.
     let slot = client.session.replies.reserve_slot();
@@ -156,6 +163,8 @@ pub(super) fn run(
         // The subscribers were closed for that switch before this one was among them.
         Ok(_) if state.sentinel.is_none() && client.node().message_path() > start.path => (Reply::Silent, Flow::Close),
         Ok(counts) => {
+            // Ignore errors: the subscriptions exist.
+            let _ = cover_names(client, args);
             (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
         }
     };

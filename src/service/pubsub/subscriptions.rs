@@ -211,7 +211,7 @@ impl Subscriptions {
 
     pub(crate) fn clear(&mut self) {
         for kind in SubscriptionKind::ALL {
-            for name in self.names(kind) {
+            while let Some(name) = self.names[kind as usize].first().cloned() {
                 self.remove(kind, &name);
             }
         }

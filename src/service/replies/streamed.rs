@@ -96,6 +96,12 @@ impl Streamed {
         self.bytes.len() + gap_bytes + translated.unwrap_or(0)
     }
 
+    /// Returns the most that the translation of one value allocates.
+    pub(crate) fn translation_bytes(&self) -> usize {
+        let translated = self.gaps.iter().filter(|gap| gap.translate.is_some());
+        translated.map(|gap| gap.value.bytes as usize + gap.length).max().unwrap_or(0)
+    }
+
     /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was
     /// verified; `out` must not be sent in that case.
     pub(crate) fn next_chunk(&mut self, out: &mut Vec<u8>, limit: usize) -> Result<bool, Error> {

@@ -64,6 +64,7 @@ pub(super) fn encode(
     let mut encoder = Encoder {
         scanner,
         moment,
+        unread_writes: Vec::new(),
         succeeded: decision.succeeded.iter(),
         deleted: decision.deleted.iter(),
         out: Vec::with_capacity(64),
@@ -91,8 +92,10 @@ pub(super) fn encode(
 
 struct Encoder<'a> {
     scanner: Scanner<'a>,
-    /// The state after the operations that have their responses.
+    /// With `unread_writes`, the state after the operations that have their responses.
     moment: Moment,
+    /// The keys and range ends that were written since the last read. Only a read needs copies of them.
+    unread_writes: Vec<(&'a [u8], &'a [u8])>,
     succeeded: slice::Iter<'a, bool>,
     deleted: slice::Iter<'a, u64>,
     out: Vec<u8>,
@@ -101,20 +104,22 @@ struct Encoder<'a> {
     may_stream: bool,
 }
 
-impl Encoder<'_> {
+impl<'a> Encoder<'a> {
     /// Appends the fields of a response. Only the outermost one gets a `header`; the others name just the revision that
     /// they reflect.
-    fn response(&mut self, request: &Request, header: Option<ResponseHeader>) -> Result<(), Halt> {
-        let header_after = |moment: &Moment| {
-            let revision = if moment.written.is_empty() { moment.revision } else { moment.revision + 1 };
+    fn response(&mut self, request: &'a Request, header: Option<ResponseHeader>) -> Result<(), Halt> {
+        let header_after = |encoder: &Self| {
+            let has_written = !encoder.moment.written.is_empty() || !encoder.unread_writes.is_empty();
+            let revision = encoder.moment.revision + u64::from(has_written);
             header.clone().or(Some(ResponseHeader { revision: revision as i64, ..ResponseHeader::default() }))
         };
         match request {
             Request::RequestRange(range) => {
+                self.catch_up()?;
                 let named = (range.revision > 0).then(|| Moment::at(range.revision as u64));
                 let selection = select(&mut self.scanner, range, named.as_ref().unwrap_or(&self.moment))?;
                 let response = RangeResponse {
-                    header: header_after(&self.moment),
+                    header: header_after(self),
                     kvs: Vec::new(),
                     more: selection.more,
                     count: selection.count as i64,
@@ -124,17 +129,17 @@ impl Encoder<'_> {
             }
             Request::RequestPut(put) => {
                 let previous = self.previous(put.prev_kv, &put.key, &[])?;
-                self.moment.written.push(key_range(&put.key, &[]));
-                PutResponse { header: header_after(&self.moment), prev_kv: None }.encode_raw(&mut self.out);
+                self.unread_writes.push((&put.key, &[]));
+                PutResponse { header: header_after(self), prev_kv: None }.encode_raw(&mut self.out);
                 self.key_values(PUT_PREV_KV, previous, false)
             }
             Request::RequestDeleteRange(delete) => {
                 let deleted = *self.deleted.next().ok_or(UNDECIDED)? as i64;
                 let previous = self.previous(delete.prev_kv && deleted > 0, &delete.key, &delete.range_end)?;
                 if deleted > 0 {
-                    self.moment.written.push(key_range(&delete.key, &delete.range_end));
+                    self.unread_writes.push((&delete.key, &delete.range_end));
                 }
-                DeleteRangeResponse { header: header_after(&self.moment), deleted, prev_kvs: Vec::new() }
+                DeleteRangeResponse { header: header_after(self), deleted, prev_kvs: Vec::new() }
                     .encode_raw(&mut self.out);
                 self.key_values(DELETE_PREV_KVS, previous, false)
             }
@@ -154,11 +159,21 @@ impl Encoder<'_> {
         }
     }
 
+    /// Adds the unread writes to the moment.
+    fn catch_up(&mut self) -> Result<(), Halt> {
+        for (key, range_end) in self.unread_writes.drain(..) {
+            self.scanner.hold(key.len() + range_end.len())?;
+            self.moment.written.push(key_range(key, range_end));
+        }
+        Ok(())
+    }
+
     /// Selects the keys that a write is about to change, if the client wants them.
     fn previous(&mut self, is_wanted: bool, key: &[u8], range_end: &[u8]) -> Result<Selection, Halt> {
         if !is_wanted {
             return Ok(Selection::default());
         }
+        self.catch_up()?;
         select(
             &mut self.scanner,
             &RangeRequest { key: key.into(), range_end: range_end.into(), ..RangeRequest::default() },

@@ -278,6 +278,7 @@ impl<'a> Scanner<'a> {
             self.check_deadline()?;
             page_keys = page_keys.min(PAGE_KEYS).min(self.keys_left).max(1);
             let page_bytes = if self.is_brief { BRIEF_BYTES_MAX } else { PAGE_BYTES };
+            self.hold(range.bytes())?;
             let (page, end) = reader.peek(&self.values.store, range, page_keys, page_bytes, true)?;
             let keys = if page.more { page_keys } else { page.entries.len() };
             let undo_bytes = reader.bytes();
@@ -290,7 +291,7 @@ impl<'a> Scanner<'a> {
                     break;
                 }
             }
-            self.release(undo_bytes);
+            self.release(range.bytes() + undo_bytes);
             if flow.is_break() || !page.more {
                 return Ok(flow);
             }

@@ -23,6 +23,7 @@ use crate::protocols::resp::blocking::sleep::{Unblocker, has_refused_reply};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::revocation::RevocationCheck;
+use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
 use crate::runtime::notices::Throttle;
@@ -156,6 +157,9 @@ impl<'a> Attempts<'a> {
 
     fn wrap(&self, command: &'static Command, receipt: &[u8]) -> Call<'static> {
         let args = &self.call.call.args;
+        let _step = Step::begin();
+        // Ignore errors: a waiting command is not refused.
+        let _ = step::cover(Claim::Request, 2 * args.working_memory(), LASTING_SHORTAGE);
         let waiting = if self.is_waiting { IS_WAITING } else { 0 };
         let proxied = if self.client.attachment.is_some() { IS_PROXIED } else { 0 };
         let options = [&[waiting | proxied], receipt].concat();

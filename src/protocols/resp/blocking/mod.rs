@@ -68,6 +68,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const START_POLL: Duration = Duration::from_millis(5);
 /// Approximate memory use of a position in a queue.
 const POSITION_BYTES: usize = 64;
+/// The command keeps its keys, and a new queue has its key as its name and as its range.
+const KEY_COPIES: usize = 3;
 
 const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
@@ -213,7 +215,7 @@ fn wait(
         ));
     }
     let mut memory = host.node.outlet.memory.session.reservation();
-    if !memory.try_grow(args.memory() + awaited.keys.len() * POSITION_BYTES) {
+    if !memory.try_grow(KEY_COPIES * args.memory() + awaited.keys.len() * POSITION_BYTES) {
         return Ok(Some(Fault::overload(NO_MEMORY).into()));
     }
     let ticket = match sleeper.waiter.enqueue(attempts.call.stored_keys(), &attempts.call.queue_kind(), awaited.count) {
