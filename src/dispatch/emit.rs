@@ -119,7 +119,6 @@ impl<'a> Emitter<'a> {
         let mut memory = node.outlet.memory.output.reservation();
         memory.resize(streamed.memory());
         let length = streamed.remaining();
-        let translation_bytes = streamed.translation_bytes();
         let began = Instant::now();
         while streamed.remaining() > 0 {
             self.flush(slot)?;
@@ -127,9 +126,10 @@ impl<'a> Emitter<'a> {
                 self.pipeline.replies.evict_slow_reader();
                 return Err(Closed);
             }
+            let limit = reply_buffer(CHUNK_BYTES);
             // Ignore errors: the client may have a part of the reply.
-            let _ = step::cover(Claim::Read, translation_bytes, LASTING_SHORTAGE);
-            if !streamer.copy(&mut streamed, &mut self.current.bytes, reply_buffer(CHUNK_BYTES)) {
+            let _ = step::cover(Claim::Read, streamed.translation_bytes(limit), LASTING_SHORTAGE);
+            if !streamer.copy(&mut streamed, &mut self.current.bytes, limit) {
                 self.pipeline.replies.close();
                 return Err(Closed);
             }

@@ -290,7 +290,12 @@ impl ForwardedBatch {
                 std::thread::park_timeout(left.min(POLL_INTERVAL));
             }
         };
-        let _step = (state.answered < replies.requests.len()).then(|| replies.cover_unanswered(&mut state));
+        let _step = (state.answered < replies.requests.len()).then(|| {
+            let has_time = given_up.is_none_or(|status| status.has_time);
+            // A resend needs time too.
+            let timeout = if has_time { pipeline.time_left(self.timeout_ms) / 2 } else { Duration::ZERO };
+            replies.cover_unanswered(&mut state, timeout.min(LASTING_SHORTAGE))
+        });
         let mut may_still_run = false;
         if let Some(status) = given_up {
             // The entries that have decided the fates may have changed the path of messages.
@@ -401,14 +406,14 @@ impl BatchReplies {
 
     /// Begins the step that answers requests from the log, and copies the others for a resend. The link no longer
     /// changes the state, because the batch is complete or has ended.
-    fn cover_unanswered(&self, state: &mut MutexGuard<'_, ReplyProgress>) -> Step {
+    fn cover_unanswered(&self, state: &mut MutexGuard<'_, ReplyProgress>, timeout: Duration) -> Step {
         let request_bytes: usize = self.requests[state.answered..].iter().map(Request::memory).sum();
         let reply_bytes = state.inquiry.as_ref().map_or(0, Inquiry::reply_bytes);
         state.grant = None;
         MutexGuard::unlocked(state, || {
             let step = Step::begin();
             // Ignore errors: the requests may have run.
-            let _ = step::cover(Claim::Request, COPIES * request_bytes + 2 * reply_bytes, LASTING_SHORTAGE);
+            let _ = step::cover(Claim::Read, COPIES * request_bytes + 2 * reply_bytes, timeout);
             step
         })
     }

@@ -17,6 +17,7 @@ use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::state::{ConfirmedRead, LocalCommand, RespState};
 use crate::replica::event::Slot as SlotId;
+use crate::runtime::grants::account::LASTING_SHORTAGE;
 use crate::runtime::grants::step::{self, Step};
 use crate::runtime::memory::Claim;
 use crate::service::budgets::memory::Share;
@@ -33,6 +34,8 @@ use std::time::{Duration, Instant};
 /// The pause before a busy leader is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Each name is stored, announced and confirmed.
+const NAME_COPIES: usize = 4;
 
 const NO_ROOT_SECRET: &str =
     "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
@@ -83,9 +86,9 @@ pub(super) fn kind_of(command: &str) -> SubscriptionKind {
     }
 }
 
-/// Waits until the current step may copy each name, announce it, and confirm it.
+/// Waits until the current step may copy the names.
 fn cover_names(client: &ConnectedClient, args: &Args<'_>) -> Result<(), Fault> {
-    Ok(step::cover(Claim::Request, 4 * args.working_memory(), client.node().shared.limits.longer_timeout())?)
+    Ok(step::cover(Claim::Request, NAME_COPIES * args.working_memory(), client.node().shared.limits.longer_timeout())?)
 }
 
 pub(super) fn run(
@@ -164,7 +167,7 @@ pub(super) fn run(
         Ok(_) if state.sentinel.is_none() && client.node().message_path() > start.path => (Reply::Silent, Flow::Close),
         Ok(counts) => {
             // Ignore errors: the subscriptions exist.
-            let _ = cover_names(client, args);
+            let _ = step::cover(Claim::Read, NAME_COPIES * args.working_memory(), LASTING_SHORTAGE);
             (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
         }
     };

@@ -96,10 +96,22 @@ impl Streamed {
         self.bytes.len() + gap_bytes + translated.unwrap_or(0)
     }
 
-    /// Returns the most that the translation of one value allocates.
-    pub(crate) fn translation_bytes(&self) -> usize {
-        let translated = self.gaps.iter().filter(|gap| gap.translate.is_some());
-        translated.map(|gap| gap.value.bytes as usize + gap.length).max().unwrap_or(0)
+    /// Returns the most that a translation allocates during the next `limit` bytes.
+    pub(crate) fn translation_bytes(&self, limit: usize) -> usize {
+        let chunk = self.position + self.filled..self.position + self.filled + limit;
+        let mut most = 0;
+        let mut earlier_gap_bytes = 0;
+        for gap in &self.gaps {
+            let start = gap.at + earlier_gap_bytes;
+            if start >= chunk.end {
+                break;
+            }
+            if gap.translate.is_some() && chunk.contains(&start) {
+                most = most.max(gap.value.bytes as usize + gap.length);
+            }
+            earlier_gap_bytes += gap.length;
+        }
+        most
     }
 
     /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was

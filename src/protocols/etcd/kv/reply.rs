@@ -115,8 +115,10 @@ impl<'a> Encoder<'a> {
         };
         match request {
             Request::RequestRange(range) => {
-                self.catch_up()?;
                 let named = (range.revision > 0).then(|| Moment::at(range.revision as u64));
+                if named.is_none() {
+                    self.catch_up()?;
+                }
                 let selection = select(&mut self.scanner, range, named.as_ref().unwrap_or(&self.moment))?;
                 let response = RangeResponse {
                     header: header_after(self),

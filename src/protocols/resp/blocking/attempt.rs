@@ -157,14 +157,26 @@ impl<'a> Attempts<'a> {
 
     fn wrap(&self, command: &'static Command, receipt: &[u8]) -> Call<'static> {
         let args = &self.call.call.args;
-        let _step = Step::begin();
-        // Ignore errors: a waiting command is not refused.
-        let _ = step::cover(Claim::Request, 2 * args.working_memory(), LASTING_SHORTAGE);
         let waiting = if self.is_waiting { IS_WAITING } else { 0 };
         let proxied = if self.client.attachment.is_some() { IS_PROXIED } else { 0 };
         let options = [&[waiting | proxied], receipt].concat();
         let header = [command.name.as_bytes(), &args[self.call.awaited.keys.start], &options];
         Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
+    }
+
+    /// Like [`Attempts::wrap`], but waits for the memory of the copy. Fails if the client has hung up meanwhile, so
+    /// that nothing is popped for it.
+    fn wrap_with_grant(&self, command: &'static Command, receipt: &[u8]) -> Result<Call<'static>, Closed> {
+        let _step = Step::begin();
+        let bytes = 2 * self.call.call.args.working_memory();
+        if step::try_cover(Claim::Read, bytes).is_err() {
+            // Ignore errors: a waiting command is not refused.
+            let _ = step::cover(Claim::Read, bytes, LASTING_SHORTAGE);
+            if self.client.pipeline.replies.has_hung_up() {
+                return Err(Closed);
+            }
+        }
+        Ok(self.wrap(command, receipt))
     }
 
     /// Runs a call on the leader, with its own timeout. `hidden` has bits of [`hide`]. The `ticket` passes the turn
@@ -200,7 +212,7 @@ impl<'a> Attempts<'a> {
         if receipt.is_some() {
             hidden |= hide::UNKNOWN;
         }
-        let call = self.wrap(command, receipt.as_ref().map_or(&[], |id| id));
+        let call = self.wrap_with_grant(command, receipt.as_ref().map_or(&[], |id| id))?;
         Ok(match self.send(call, hidden, ticket)?.status {
             Status::NotFound => {
                 self.is_waiting = true;
@@ -273,8 +285,11 @@ impl<'a> Attempts<'a> {
 
     /// Whether the command would end, with a result or an error, if the leader's state were like this node's.
     pub(super) fn may_be_ready(&self) -> bool {
-        let probe = self.wrap(&PROBE, &[]);
-        self.read_locally(|txn| !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))).unwrap_or(false)
+        let is_ready = |txn: &mut Txn<'_>| {
+            let probe = self.wrap(&PROBE, &[]);
+            !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))
+        };
+        self.read_locally(is_ready).unwrap_or(false)
     }
 
     /// Notes whether the command may do without a probe. Must precede [`Attempts::may_be_ready`], which checks the
