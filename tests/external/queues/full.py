@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from processes import Failure, Scratch
-from resp import call
+from resp import CLOSED, call
 from stores import ApexKV
 from workload import HERE, Application, at_port
 
@@ -38,6 +38,7 @@ class SmallCluster(ApexKV):
         super().__init__(scratch, server.parent, server=HERE / "on_small_disk.sh", flags=flags, environment=environment)
         self.wait_ready()
         self.port = self.ports[self.follower()]
+        self.known_restarts = 0
 
     def node_environment(self, node: int) -> dict[str, str]:
         return {"SMALL_DISK_PATH": str(self.folders[node])}
@@ -56,13 +57,21 @@ class SmallCluster(ApexKV):
                 time.sleep(0.03)
         return accepted
 
-    def call_across_restart(self, pipeline: Pipeline) -> str:
+    def restarts(self) -> int:
         """A follower that has fallen behind on a full disk may drop its files, and restart."""
+        return self.nodes[self.ports.index(self.port)].log.read_text().count("replaces the data of this node: restarting")
+
+    def call_unless_restarted(self, request: Sequence[str]) -> str | None:
+        """Returns None if the follower's restart has hidden the outcome."""
         try:
-            return call(self.port, pipeline)
-        except ConnectionRefusedError:
-            self.wait_ready()
-            return call(self.port, pipeline)
+            return call(self.port, [request])
+        except (ConnectionError, Failure) as error:
+            is_closed = isinstance(error, ConnectionError) or str(error).endswith(CLOSED.text)
+            if not is_closed or self.restarts() == self.known_restarts:
+                raise
+        self.known_restarts = self.restarts()
+        self.scratch.wait_for("the follower", lambda: call(self.port, [["EXISTS", "ready"]]))
+        return None
 
     def wait_for_space(self) -> None:
         """Waits until merges have freed half of each disk, and writes are accepted.
@@ -154,13 +163,21 @@ def pop_without_headroom(scratch: Scratch, options: Namespace) -> str:
     cluster = SmallCluster(scratch, options.server, ["--headroom-bytes", "0"])
     items = cluster.fill(lambda number: [["RPUSH", "queue", f"{number:050000}"]])
     for _ in range(200):
-        cluster.call_across_restart([["PUBLISH", "news", "x" * 10_000]])
-    for number in range(items):
-        popped = cluster.call_across_restart([["LPOP", "queue"]])
-        if popped != f"{number:050000}":
+        cluster.call_unless_restarted(["PUBLISH", "news", "x" * 10_000])
+    number = 0
+    while number < items:
+        popped = cluster.call_unless_restarted(["LPOP", "queue"])
+        if popped is None:
+            left = int(call(cluster.port, [["LLEN", "queue"]]))
+            if items - left not in (number, number + 1):
+                raise Failure(f"pop {number} of {items} has left {left} items")
+            number = items - left
+        elif popped == f"{number:050000}":
+            number += 1
+        else:
             raise Failure(f"pop {number} has returned item {popped[-10:]}")
     cluster.wait_for_space()
-    return f"{items:,} items were popped in order"
+    return f"{items:,} items were popped in order; restarts of the follower: {cluster.restarts()}"
 
 
 Case = Callable[[Scratch, Namespace], str]
