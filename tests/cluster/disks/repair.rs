@@ -32,7 +32,10 @@ pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
     cluster.wait_caught_up(leader);
     let last = cluster.nodes[leader].wait_status("answers", |_| true).number("commit_index");
     wait_for("closing batches", TIMEOUT, || cluster.nodes.iter().all(|node| is_closed_after(node, last)).then_some(()));
-    cluster.stop_all();
+    // The leader stops last. After a handover, the logs could end in different terms.
+    for node in [(leader + 1) % 3, (leader + 2) % 3, leader] {
+        cluster.nodes[node].stop();
+    }
     cluster
 }
 

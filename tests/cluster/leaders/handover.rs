@@ -211,7 +211,8 @@ impl RedisLoad {
                     .iter()
                     .filter_map(|message| message.strip_prefix(&worker.name)?.strip_prefix('='));
                 let wrong = numbers.enumerate().find(|(expected, number)| expected.to_string() != *number);
-                assert_eq!(wrong, None, "{} expects and receives from {}", subscriber.name, worker.name);
+                let (name, errors) = (&worker.name, &worker.errors);
+                assert_eq!(wrong, None, "{} expects and receives from {name}, which got {errors:?}", subscriber.name);
             }
         }
     }
