@@ -38,6 +38,8 @@ enum PendingRequest {
         read: usize,
         first: usize,
         end: usize,
+        /// The applied index of the turn that has looked the key up, if a responder delivers the outcome later.
+        applied: Option<u64>,
     },
 }
 
@@ -254,9 +256,9 @@ impl World {
             });
             let client = &mut self.clients[number];
             client.pending.insert(slot, PendingRequest::Write(operation));
-            client
-                .pending
-                .extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, first, end })));
+            client.pending.extend(
+                reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, first, end, applied: None })),
+            );
         }
         self.add_barrier(number, &mut batch, &actions[settled..], scan);
         let slots = batch.requests.iter().map(Request::slot).chain(batch.barrier);
@@ -409,7 +411,9 @@ impl World {
                     self.clients[number].max_version = self.clients[number].max_version.max(version);
                 }
             }
-            PendingRequest::Lookup { read, first, end } => self.answer_lookup(node, read, first..end, &reply.outcome),
+            PendingRequest::Lookup { read, first, end, applied } => {
+                self.answer_lookup(node, read, first..end, applied, &reply.outcome)
+            }
         }
         self.read_if_ready(number);
     }
@@ -445,7 +449,24 @@ impl World {
         }
     }
 
-    fn answer_lookup(&mut self, node: usize, read: usize, batch: Range<usize>, outcome: &Outcome) {
+    /// Notes the state that a lookup has seen, before its outcome goes to a responder.
+    pub(super) fn note_late_outcome(&mut self, node: usize, reply: &Reply<u64>) {
+        if let Some(client) = self.clients.get_mut((reply.client >> 32) as usize)
+            && client.epoch == reply.client & 0xffff_ffff
+            && let Some(PendingRequest::Lookup { applied, .. }) = client.pending.get_mut(&reply.slot)
+        {
+            *applied = Some(self.members[node].running().store.applied());
+        }
+    }
+
+    fn answer_lookup(
+        &mut self,
+        node: usize,
+        read: usize,
+        batch: Range<usize>,
+        applied: Option<u64>,
+        outcome: &Outcome,
+    ) {
         let version = match outcome {
             Outcome::Found(located) => located.version,
             Outcome::NotFound => 0,
@@ -455,7 +476,8 @@ impl World {
         // The read precedes the next write in the log. If all later writes were refused, it sees the applied state.
         let index_of = |operation: usize| self.oracle.operations[operation].entry.map(|entry| entry.index);
         let next_write = (read..batch.end).find_map(index_of);
-        let position = next_write.map_or_else(|| self.members[node].running().store.applied(), |index| index - 1);
+        let applied = || applied.unwrap_or_else(|| self.members[node].running().store.applied());
+        let position = next_write.map_or_else(applied, |index| index - 1);
         let last_write = (batch.start..read).rev().find_map(index_of);
         assert!(last_write <= Some(position), "a lookup at {position} misses the write {last_write:?} of its batch");
         self.oracle.read(read, position, version);

@@ -12,6 +12,7 @@ impl World {
             && self.random.per_mille(500)
         {
             self.counts.late_outcomes += outcomes.len() as u64;
+            outcomes.iter().for_each(|outcome| self.note_late_outcome(node, outcome));
             let delay = self.random.spread((1, longest));
             self.schedule_on(node, self.now + delay, ProcessEvent::Respond(outcomes));
         } else {
