@@ -55,6 +55,13 @@ impl<C: Clone> Replica<C> {
         })
     }
 
+    /// Whether this node leads, and keeps log for the refill of a member that it does not hear.
+    #[cfg(test)]
+    pub(crate) fn keeps_log_for_silent_refill(&self) -> bool {
+        let mut silent = self.retention.members.iter().filter(|(peer, _)| !self.hears(**peer));
+        self.node.is_leader() && silent.any(|(peer, member)| self.needed_for_refill(*peer, member).is_some())
+    }
+
     /// No retirement may be running.
     pub(super) fn needed_log(&mut self) -> NeededLog {
         self.update_member_logs();

@@ -3,7 +3,7 @@
 
 use crate::simulation::faults::absences::mask_of;
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, ScarcityPlan};
-use crate::simulation::runs::{agree, wait_for};
+use crate::simulation::runs::{STEP, agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
 
@@ -111,7 +111,15 @@ pub(super) fn consume_all(world: &mut World) {
 pub(crate) fn expect_producer(world: &mut World) {
     let sent = world.backlog.sent;
     world.backlog.mode = BacklogMode::Producing;
-    wait_for(world, "with free space accepts no producer", |world| world.backlog.written > sent);
+    let is_accepted = |world: &World| world.backlog.written > sent;
+    // A member that falls silent during its refill may be loading the snapshot. Its log stays for a minute.
+    let awaits_member =
+        |world: &World| world.processes(0).any(|process| process.replica().keeps_log_for_silent_refill());
+    let overdue = world.now + 60 * SECOND;
+    while !is_accepted(world) && awaits_member(world) && world.now < overdue {
+        world.run_until(world.now + STEP);
+    }
+    wait_for(world, "with free space accepts no producer", is_accepted);
     world.backlog.mode = BacklogMode::Mixed;
 }
 

@@ -77,7 +77,7 @@ const REST_CHECKS: u64 = 15;
 const REST_MAX: Time = 2_000 * MILLISECOND;
 /// A run that ends in a timeout can take a minute, so the number of runs alone does not bound the shrinking.
 const SHRINKING_TIME: Duration = Duration::from_secs(30);
-const STEP: Time = 50 * MILLISECOND;
+pub(crate) const STEP: Time = 50 * MILLISECOND;
 
 /// The result of a run without a violation.
 #[derive(Clone, Debug)]
