@@ -115,10 +115,14 @@ impl<'a> WriteBatch<'a> {
                     let keys = call.args.from(1).step_by(2).take(OPERATIONS_MAX);
                     estimate += keys.map(|key| key.len() + TYPED_PUT_GROWTH).sum::<usize>().min(WRITE_BYTES_MAX);
                 }
-                KeySpec::Custom(_) => {
+                KeySpec::Custom(visit_keys) => {
                     let puts = TXN_PARTS_MAX.min(call.args.wire().len() / NATIVE_PUT_BYTES_MIN);
                     estimate += puts * TYPED_PUT_GROWTH;
                     converted_bytes = converted_bytes.max(2 * puts * size_of::<Op<'_>>());
+                    if call.args.wire().len() > step::FREE_STEP_BYTES {
+                        // A transaction copies the keys that it reads.
+                        visit_keys(&call.args, &mut |key| key_bytes += key.len());
+                    }
                 }
                 _ => {}
             }
