@@ -164,19 +164,19 @@ impl<'a> Attempts<'a> {
         Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
     }
 
-    /// Like [`Attempts::wrap`], but waits for the memory of the copy. Fails if the client has hung up meanwhile, so
-    /// that nothing is popped for it.
-    fn wrap_with_grant(&self, command: &'static Command, receipt: &[u8]) -> Result<Call<'static>, Closed> {
+    /// Like [`Attempts::wrap`], but waits for the memory of the copy. Returns `None` if the client has hung up
+    /// meanwhile, so that nothing is popped for it.
+    fn wrap_with_grant(&self, command: &'static Command, receipt: &[u8]) -> Option<Call<'static>> {
         let _step = Step::begin();
         let bytes = 2 * self.call.call.args.working_memory();
         if step::try_cover(Claim::Read, bytes).is_err() {
             // Ignore errors: a waiting command is not refused.
             let _ = step::cover(Claim::Read, bytes, LASTING_SHORTAGE);
             if self.client.pipeline.replies.has_hung_up() {
-                return Err(Closed);
+                return None;
             }
         }
-        Ok(self.wrap(command, receipt))
+        Some(self.wrap(command, receipt))
     }
 
     /// Runs a call on the leader, with its own timeout. `hidden` has bits of [`hide`]. The `ticket` passes the turn
@@ -212,7 +212,9 @@ impl<'a> Attempts<'a> {
         if receipt.is_some() {
             hidden |= hide::UNKNOWN;
         }
-        let call = self.wrap_with_grant(command, receipt.as_ref().map_or(&[], |id| id))?;
+        let Some(call) = self.wrap_with_grant(command, receipt.as_ref().map_or(&[], |id| id)) else {
+            return Ok(Outcome::Failed);
+        };
         Ok(match self.send(call, hidden, ticket)?.status {
             Status::NotFound => {
                 self.is_waiting = true;
@@ -285,11 +287,8 @@ impl<'a> Attempts<'a> {
 
     /// Whether the command would end, with a result or an error, if the leader's state were like this node's.
     pub(super) fn may_be_ready(&self) -> bool {
-        let is_ready = |txn: &mut Txn<'_>| {
-            let probe = self.wrap(&PROBE, &[]);
-            !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))
-        };
-        self.read_locally(is_ready).unwrap_or(false)
+        let Some(probe) = self.wrap_with_grant(&PROBE, &[]) else { return false };
+        self.read_locally(|txn| !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))).unwrap_or(false)
     }
 
     /// Notes whether the command may do without a probe. Must precede [`Attempts::may_be_ready`], which checks the
