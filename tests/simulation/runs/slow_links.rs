@@ -41,6 +41,7 @@ pub(super) fn elect(world: &mut World, old_term: u64) -> Election {
         let mut processes = world.members.iter().map(|member| member.process.as_ref());
         if let Some(leader) =
             processes.position(|process| process.is_some_and(|process| process.replica().serving() > old_term))
+            && !has_unheard_rival(world, leader)
         {
             break leader;
         }
@@ -51,6 +52,14 @@ pub(super) fn elect(world: &mut World, old_term: u64) -> Election {
     world.run_until(world.now + 8 * SECOND);
     assert!(core(world, leader).is_leader() && core(world, leader).term() == election.term, "the leader lasts");
     election
+}
+
+/// While the election timeout is shorter than a round trip, a rival can win its pre-vote before it hears of the leader.
+/// The leader may commit its no-op before it hears of the rival's term, but its election has failed all the same.
+fn has_unheard_rival(world: &World, leader: usize) -> bool {
+    let term = core(world, leader).term();
+    let mut processes = world.members.iter().filter_map(|member| member.process.as_ref());
+    world.network.is_unmeasured && processes.any(|process| process.replica().node().term() > term)
 }
 
 pub(super) fn play(seed: u64) -> Counts {
