@@ -6,7 +6,6 @@ use crate::forward::forwarder::Route;
 use crate::net::closed_ports::has_closed_port;
 use crate::raft::{RoleName, quorum};
 use crate::replica::position::PublishedPosition;
-use crate::replica::surroundings::Participation;
 use crate::runtime::threads::{StopSignal, StoppableThread};
 use crate::service::cluster::standing::Standing;
 use crate::service::cluster::topology::Topology;
@@ -60,7 +59,7 @@ impl MonitoredNode {
             }
             interval = SHORT_INTERVAL;
             let patience = PATIENCE + self.host.node.shared.time.election_delay();
-            if self.host.node.shared.surroundings.latest().participation == Participation::Waits {
+            if standing.waits_for_other_cluster() {
                 standing.publish(Standing::Withdrawn);
             } else if let Some(changed) = outage.extend(interval, self.may_others_serve(&topology), patience) {
                 standing.publish(changed);

@@ -236,6 +236,7 @@ impl<C: Clone> ReplicaDriver<C> {
         read_queue.set_level(self.replica.level());
         // A thread that sees this node serve uses the time to compute remaining TTLs.
         self.timekeeper.publish(&mut self.replica, self.last_tick, host, time);
+        shared.standing.set_waiting_for_other_cluster(self.replica.waits_for_other_cluster());
         // The end of the term must precede the publication of the step-down.
         if let Some(term) = self.replica.take_handover() {
             host.end_term(term);

@@ -2,7 +2,6 @@
 
 use crate::replica::Replica;
 use crate::replica::age::{LEADS, NO_STATE, UNKNOWN_AGE};
-use crate::replica::surroundings::Participation;
 
 impl<C: Clone> Replica<C> {
     /// Sets this machine's clock, in milliseconds since boot. The clock must keep running while the machine is
@@ -29,7 +28,7 @@ impl<C: Clone> Replica<C> {
         if self.node.fork().is_some() {
             return NO_STATE;
         }
-        if self.surroundings.participation == Participation::Waits && !self.node.is_leader() {
+        if self.waits_for_other_cluster() {
             return NO_STATE;
         }
         if self.serving() > 0 {

@@ -16,6 +16,11 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    /// Whether this node shows no client its state, because another cluster has taken the place of its own.
+    pub(crate) fn waits_for_other_cluster(&self) -> bool {
+        self.surroundings.participation == Participation::Waits && !self.node.is_leader()
+    }
+
     /// Proposes the link to the source of the restore, directly after a new leader's no-op.
     pub(crate) fn record_lineage(&mut self) {
         let Some((key, proposed_term)) = &self.unrecorded_link else { return };

@@ -5,7 +5,8 @@
 //! firewall that rejects connections looks like stopped nodes. A loading node knows nothing of the others, so it sends
 //! its clients away even when the whole cluster restarts.
 
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU8};
 
 /// In every standing, a node answers the requests that need no leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,18 +21,31 @@ pub(crate) enum Standing {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct PublishedStanding(AtomicU8);
+pub(crate) struct PublishedStanding {
+    standing: AtomicU8,
+    waits_for_other_cluster: AtomicBool,
+}
 
 impl PublishedStanding {
     pub(crate) fn publish(&self, standing: Standing) {
-        self.0.store(standing as u8, Relaxed);
+        self.standing.store(standing as u8, Relaxed);
     }
 
     pub(crate) fn get(&self) -> Standing {
-        [Standing::Serving, Standing::Leaderless, Standing::Withdrawn][usize::from(self.0.load(Relaxed))]
+        [Standing::Serving, Standing::Leaderless, Standing::Withdrawn][usize::from(self.standing.load(Relaxed))]
     }
 
     pub(crate) fn is_withdrawn(&self) -> bool {
         self.get() == Standing::Withdrawn
+    }
+
+    /// The Raft thread calls this after it has published the age of the state. So a node that says that it has
+    /// withdrawn in favour of another cluster answers no stale read either.
+    pub(crate) fn set_waiting_for_other_cluster(&self, waits: bool) {
+        self.waits_for_other_cluster.store(waits, Release);
+    }
+
+    pub(crate) fn waits_for_other_cluster(&self) -> bool {
+        self.waits_for_other_cluster.load(Acquire)
     }
 }
