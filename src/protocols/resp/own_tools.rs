@@ -15,6 +15,8 @@ use apexkv_client::user::Need;
 
 /// A page of `APEXKV LEASED` has at most this many keys, of at most this many leases.
 const LEASED_PAGE: usize = 256;
+/// The page ends early once its keys have this many bytes.
+const LEASED_PAGE_BYTES: usize = 64 << 10;
 
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
@@ -78,6 +80,10 @@ fn leased_keys(context: &Context<'_>, cursor: &str) -> CommandResult<'static> {
     let mut keys = Vec::new();
     let mut next = leases.get(LEASED_PAGE).unwrap_or(&0).to_string();
     for &lease in leases.iter().take(LEASED_PAGE) {
+        if keys.iter().map(Vec::len).sum::<usize>() >= LEASED_PAGE_BYTES {
+            next = lease.to_string();
+            break;
+        }
         let slot = if lease == first_lease { first_slot } else { 0 };
         if let Some(slot) = store.page_of_leased_keys(lease, slot, LEASED_PAGE - keys.len(), &mut keys) {
             next = format!("{lease}-{slot}");
