@@ -119,7 +119,7 @@ impl<'a> Emitter<'a> {
         let mut memory = node.outlet.memory.output.reservation();
         memory.resize(streamed.memory());
         let length = streamed.remaining();
-        let began = Instant::now();
+        let mut began = Instant::now();
         while streamed.remaining() > 0 {
             self.flush(slot)?;
             if is_read_slowly(length, length - streamed.remaining(), began) && (streamer.is_short)() {
@@ -127,8 +127,11 @@ impl<'a> Emitter<'a> {
                 return Err(Closed);
             }
             let limit = reply_buffer(CHUNK_BYTES);
+            let before_wait = Instant::now();
             // Ignore errors: the client may have a part of the reply.
             let _ = step::cover(Claim::Read, streamed.translation_bytes(limit), LASTING_SHORTAGE);
+            // The wait for memory does not make the client a slow reader.
+            began += before_wait.elapsed();
             if !streamer.copy(&mut streamed, &mut self.current.bytes, limit) {
                 self.pipeline.replies.close();
                 return Err(Closed);

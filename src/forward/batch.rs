@@ -412,8 +412,8 @@ impl BatchReplies {
         state.grant = None;
         MutexGuard::unlocked(state, || {
             let step = Step::begin();
-            // Ignore errors: the requests may have run.
-            let _ = step::cover(Claim::Read, COPIES * request_bytes + 2 * reply_bytes, timeout);
+            // The requests may have run, so they cannot be refused.
+            step::cover_or_go_on(Claim::Read, COPIES * request_bytes + 2 * reply_bytes, timeout);
             step
         })
     }

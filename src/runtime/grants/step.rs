@@ -69,6 +69,15 @@ pub(crate) fn try_cover(claim: Claim, bytes: usize) -> Result<(), NoMemory> {
     cover(claim, bytes, Duration::ZERO)
 }
 
+/// Like [`cover`], for work that goes on without a grant after `timeout`. A wait in vain does not end the
+/// [`patience`], because the request that follows could be refused for that.
+pub(crate) fn cover_or_go_on(claim: Claim, bytes: usize, timeout: Duration) {
+    let had_given_up = HAS_GIVEN_UP.get();
+    if cover(claim, bytes, timeout).is_err() {
+        HAS_GIVEN_UP.set(had_given_up);
+    }
+}
+
 /// Like [`try_cover`], for a thread that tries again later. As input, its demand passes the waiting steps. As a step,
 /// the demand may use the reserve.
 pub(crate) fn poll_cover(bytes: usize) -> bool {

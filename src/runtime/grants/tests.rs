@@ -1,9 +1,10 @@
 use super::buffers::{SMALL_BYTES, reserve};
 use super::run::{COMMAND_BYTES_MIN, RunMemory};
-use super::step::{FREE_STEP_BYTES, Step, pause, try_cover};
+use super::step::{FREE_STEP_BYTES, Step, cover, cover_or_go_on, patience, pause, try_cover};
 use crate::runtime::memory::Claim;
 use crate::runtime::memory::fixture::FreeMemory;
 use std::io::ErrorKind;
+use std::time::Duration;
 
 const MIB: usize = 1 << 20;
 
@@ -45,6 +46,18 @@ fn a_grant_lasts_until_a_pause_or_the_end_of_the_outermost_step() {
     cover_in_inner_step();
     drop(outer);
     assert!(!is_covered());
+}
+
+#[test]
+fn only_a_refusal_ends_the_patience_of_later_requests() {
+    const WAIT: Duration = Duration::from_millis(1);
+    let _shortage = FreeMemory::set(Claim::Buffer, 0);
+    let _step = Step::begin();
+    cover_or_go_on(Claim::Request, MIB, WAIT);
+    assert_eq!(patience(WAIT), WAIT);
+    assert!(cover(Claim::Request, MIB, WAIT).is_err());
+    cover_or_go_on(Claim::Request, MIB, WAIT);
+    assert_eq!(patience(WAIT), Duration::ZERO);
 }
 
 #[test]

@@ -164,14 +164,19 @@ impl<'a> Attempts<'a> {
         Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
     }
 
+    /// The memory that [`Attempts::wrap`] takes.
+    pub(super) fn copy_bytes(&self) -> usize {
+        2 * self.call.call.args.working_memory()
+    }
+
     /// Like [`Attempts::wrap`], but waits for the memory of the copy. Returns `None` if the client has hung up
     /// meanwhile, so that nothing is popped for it.
     fn wrap_with_grant(&self, command: &'static Command, receipt: &[u8]) -> Option<Call<'static>> {
         let _step = Step::begin();
-        let bytes = 2 * self.call.call.args.working_memory();
+        let bytes = self.copy_bytes();
         if step::try_cover(Claim::Read, bytes).is_err() {
-            // Ignore errors: a waiting command is not refused.
-            let _ = step::cover(Claim::Read, bytes, LASTING_SHORTAGE);
+            // A waiting command is not refused.
+            step::cover_or_go_on(Claim::Read, bytes, LASTING_SHORTAGE);
             if self.client.pipeline.replies.has_hung_up() {
                 return None;
             }

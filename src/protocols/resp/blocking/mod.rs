@@ -145,7 +145,7 @@ fn serve(
     }
     attempts.begin_poll();
     let step = Step::begin();
-    let waits_for_memory = step::try_cover(Claim::Read, READ_STEP_BYTES).is_err();
+    let waits_for_memory = step::try_cover(Claim::Read, attempts.copy_bytes() + READ_STEP_BYTES).is_err();
     let may_be_ready = attempts.may_be_ready();
     drop(step);
     if waits_for_memory && input.has_hung_up() {
