@@ -298,7 +298,8 @@ def etcd_calls(protocol: str) -> Iterator[Call]:
     yield call("Campaign", "large", lambda data: {"name": data.change("new"), "lease": data.read("lease"), "value": data.text})
     yield call("Proclaim", "large", lambda data: {"leader": data.change("election"), "value": data.text})
     yield call("Leader", "large", lambda data: {"name": data.read("election")["name"]})
-    yield call("Observe", "large", lambda data: {"name": data.read("election")["name"]})
+    # An observer waits for a leader, so no other call of a mix may end its election.
+    yield call("Observe", "large", lambda data: {"name": data.read("observed")["name"]})
     yield call("Resign", "keys", lambda data: {"leader": data.change("election")})
 
 

@@ -165,7 +165,7 @@ class Data:
             for batch in batches(self.keys(kind), TXN_ITEMS):
                 nodes.etcd("kv/txn", success=[{"request_put": {"key": name, "lease": lease}} for name in batch])
             return lease
-        elif kind == "election":
+        elif kind in ("election", "observed"):
             leader = nodes.etcd("election/campaign", name=key, lease=self.read("lease"), value=self.text)["leader"]
             return {"name": key, "key": b"%b/%x" % (key, LEASE), "rev": int(leader["rev"]), "lease": LEASE}
         elif kind == "history":
