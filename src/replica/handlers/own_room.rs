@@ -5,6 +5,8 @@ use crate::replica::disk_account::Pressure;
 use crate::replica::room::{DiskCount, SHORT_SEGMENTS, SpaceReport, signed, unsigned};
 use crate::replica::space::WARNING_PERCENT;
 use crate::storage::compaction::cleaner::CleaningLimits;
+use crate::storage::compaction::merge::SMALL_FILES;
+use crate::storage::files::weight::FILE_HEADER_BYTES;
 use crate::storage::log::demand::{ShortSegments, SpaceOrders};
 use std::sync::{Arc, LazyLock};
 
@@ -159,7 +161,11 @@ impl<C: Clone> Replica<C> {
         let segment = signed(count.segment);
         let is_low =
             self.account.pressure > Pressure::None || count.free() - signed(self.log.reserve.extra()) < 2 * segment;
-        let holds_data = report.slack + report.tombstones >= 0 && report.room > -segment / 2;
+        // Spare segments must not take the floor while the space of the short ones is still unused.
+        let overdraft = (segment / 2).max(SHORT_SEGMENTS * signed(count.short_segment));
+        // Each removal may end a segment early, whose header counts as weight until the small files are merged.
+        let headers = signed(SMALL_FILES as u64 * FILE_HEADER_BYTES);
+        let holds_data = report.slack + report.tombstones + headers >= 0 && report.room > -overdraft;
         (is_low && holds_data).then(|| ShortSegments {
             length: unsigned(report.room.min(report.slack) / ROOM_PER_SEGMENT).max(count.short_segment),
             length_max: unsigned(report.room) + unsigned(SHORT_SEGMENTS - 1) * count.short_segment,

@@ -8,7 +8,7 @@ use crate::storage::files::segment::HEADER_BLOCK;
 use crate::storage::files::value_type::ValueType;
 
 /// The headers of a file and of its hint.
-pub(in crate::storage) const FILE_HEADER_BYTES: u64 = HEADER_BLOCK + hint::HEADER_BYTES as u64;
+pub(crate) const FILE_HEADER_BYTES: u64 = HEADER_BLOCK + hint::HEADER_BYTES as u64;
 /// The hint of a segment has the offset of each entry.
 pub(in crate::storage) const HINT_BYTES_PER_ENTRY: u64 = 4;
 /// The fixed fields of a key in a hint.
