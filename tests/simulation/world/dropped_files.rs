@@ -36,17 +36,23 @@ impl World {
         };
         self.counts.snapshots_full += u64::from(member.running().no_room.is_some());
         if let RoomDecision::Refuse(NoRoom::DiskTooSmall(missing)) = decision {
-            self.make_up_for_small_headroom(node, missing);
+            self.make_up_for_small_headroom(node, missing, files);
         }
         decision
     }
 
-    /// A snapshot needs two segments beside the reserve. If the operator has chosen a smaller headroom, a backlog may
-    /// take that space, and `docs/full-cluster.md` asks for a larger disk.
-    fn make_up_for_small_headroom(&mut self, node: usize, missing: u64) {
-        let Some(headroom) = self.plan.scarcity.and_then(|plan| plan.headroom_bytes) else { return };
-        // The headers of the small simulated files take up to one more segment.
-        let is_due_to_headroom = headroom < 2 * self.plan.segment_bytes && missing <= 3 * self.plan.segment_bytes;
+    /// A snapshot needs two segments beside the reserve. With a headroom of under three segments, a backlog may take
+    /// that space, and `docs/full-cluster.md` asks for a larger disk. A server's default is four segments, but the
+    /// simulated disks have too few segments for that.
+    fn make_up_for_small_headroom(&mut self, node: usize, missing: u64, files: u32) {
+        // The receiver counts two blocks for each file, which add up to several of the small simulated segments.
+        const FILE_OVERHEAD: u64 = 2 * 4096;
+        let Some(plan) = self.plan.scarcity else { return };
+        let segment = self.plan.segment_bytes;
+        let disk = self.members[node].running().shared.surroundings.latest().own_disk;
+        let headroom = plan.headroom_bytes.unwrap_or(disk.size / 16);
+        let beyond_data = 2 * segment + u64::from(files) * FILE_OVERHEAD;
+        let is_due_to_headroom = headroom < 3 * segment && missing + headroom <= beyond_data;
         if self.backlog.mode == BacklogMode::Draining && is_due_to_headroom {
             let member = &mut self.members[node];
             member.resize_disk(member.disk_bytes.map(|bytes| bytes + missing));
