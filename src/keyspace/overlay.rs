@@ -260,8 +260,12 @@ impl<'a, 'b> Overlay<'a, 'b> {
     }
 
     /// If the run changes keys: returns one of `busy` that it has listed, whose entry would invalidate it.
-    pub(crate) fn listed_among<'k>(&self, mut busy: impl Iterator<Item = &'k Key>) -> Option<&'k Key> {
-        if self.has_listed && self.effects.changes { busy.find(|key| self.cells.listed.covers(key)) } else { None }
+    pub(crate) fn listed_among<'k>(&self, busy: impl Iterator<Item = &'k Key>) -> Option<&'k Key> {
+        if !self.has_listed || !self.effects.changes {
+            return None;
+        }
+        // The order of a hash table would make the simulator's runs differ.
+        busy.filter(|key| self.cells.listed.covers(key)).min()
     }
 
     /// Undoes the run with its reads, for a result that depends on none of them. That result is still confirmed.
