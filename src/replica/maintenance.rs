@@ -106,6 +106,12 @@ impl Maintenance {
         self.hint.failed(retry, retry_at);
     }
 
+    /// Ends the pause after a failed hint, because space has been freed. During the pause, the node has nothing to
+    /// clean, so removals would take that space as their last resort.
+    pub(super) fn retry_hint_now(&mut self) {
+        self.hint.retry_at = 0;
+    }
+
     /// Whether corruption in the log has stopped the writing of hints.
     pub(crate) fn lacks_hints(&self) -> bool {
         self.hint.blocked

@@ -23,6 +23,7 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn set_surroundings(&mut self, surroundings: Surroundings) {
         if surroundings.own_disk.free > self.surroundings.own_disk.free {
             self.preparing.retry_now();
+            self.maintenance.retry_hint_now();
         }
         let earlier = std::mem::replace(&mut self.surroundings, surroundings);
         if earlier.own_sample != self.surroundings.own_sample {

@@ -76,6 +76,7 @@ impl<C: Clone> Replica<C> {
                 if self.maintenance.discards == 0 {
                     self.maintenance.discarding_bytes = 0;
                 }
+                self.maintenance.retry_hint_now();
                 if self.space().is_tight() {
                     self.maintenance.check_at = self.now;
                 }

@@ -5,6 +5,7 @@ use super::*;
 use crate::replica::eviction::EvictionRules;
 use crate::storage::files::expiry_field::{REAL, mark_evictable};
 use crate::storage::files::record::Op;
+use crate::storage::log::jobs::Completion;
 
 const DISK_BYTES: u64 = 24 << 20;
 const JOBS_PER_ENTRY: u64 = 1_000;
@@ -134,6 +135,27 @@ fn the_count_equals_the_files_and_foresees_their_hints() {
     // The hint also names the term of its entries.
     assert_eq!(written, before.unwritten_hints + 16);
     assert_eq!((footprint(&alone).weight, footprint(&alone).unwritten_hints), (before.weight, 0));
+}
+
+#[test]
+fn a_hint_that_lacked_space_is_written_as_soon_as_space_is_freed() {
+    let remove_files: fn(&mut Alone) = |alone| alone.replica.handle(Event::Disk(Completion::Forgotten));
+    let enlarge_disk: fn(&mut Alone) = |alone| {
+        alone.disk.set_size(Some(2 * DISK_BYTES));
+        alone.measure_disk();
+    };
+    for free_space in [remove_files, enlarge_disk] {
+        let mut alone = on_a_small_disk();
+        assert!(alone.takes(push(0)));
+        alone.pass(100);
+        alone.replica.handle(Event::NotHinted { retry: true });
+        assert!(alone.replica.log.end_early());
+        alone.pass(100);
+        assert_eq!(alone.replica.log.hinted(), 0);
+        free_space(&mut alone);
+        alone.turn();
+        assert!(alone.replica.log.hinted() > 0);
+    }
 }
 
 #[test]
