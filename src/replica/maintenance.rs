@@ -66,6 +66,8 @@ pub(super) struct HistoryRelease {
 #[derive(Debug, Default)]
 pub(crate) struct Maintenance {
     pub(super) hint: MaintenanceTask,
+    /// When the first of the hints failed that have failed in a row.
+    pub(super) hint_fails_since: Option<u64>,
     pub(super) merge: MaintenanceTask,
     pub(super) retiring: bool,
     /// The number of unfinished jobs that remove files, and an upper bound for the size of the merged files among those.
@@ -102,12 +104,12 @@ pub(crate) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(crate) fn hint_failed(&mut self, retry: bool, retry_at: u64) {
-        self.hint.failed(retry, retry_at);
+    pub(crate) fn hint_failed(&mut self, retry: bool, now: u64, pause_ms: u64) {
+        self.hint.failed(retry, now + pause_ms);
+        self.hint_fails_since.get_or_insert(now);
     }
 
-    /// Ends the pause after a failed hint, because space has been freed. During the pause, the node has nothing to
-    /// clean, so removals would take that space as their last resort.
+    /// Ends the pause after a failed hint, because space has been freed. Removals may wait for that hint.
     pub(super) fn retry_hint_now(&mut self) {
         self.hint.retry_at = 0;
     }

@@ -48,6 +48,7 @@ impl<C: Clone> Replica<C> {
         match completion {
             Completion::Hinted(_) => {
                 self.maintenance.hint.running = false;
+                self.maintenance.hint_fails_since = None;
                 self.maintenance.quiet_at = self.now + QUIET_INTERVALS * self.limits.merge_look_ms;
                 if self.gains_by_seal() {
                     self.maintenance.reclaiming_space = true;

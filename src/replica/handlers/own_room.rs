@@ -10,8 +10,9 @@ use crate::storage::files::weight::FILE_HEADER_BYTES;
 use crate::storage::log::demand::{ShortSegments, SpaceOrders};
 use std::sync::{Arc, LazyLock};
 
-/// Entries wait for at most this long after the last gain, while readers or followers keep files on a starved disk.
-const RELEASE_WAIT_MS: u64 = 10_000;
+/// Entries wait for at most this long after the last gain, while hints fail, or while readers or followers keep files
+/// on a starved disk.
+const GAIN_WAIT_MS: u64 = 10_000;
 /// A segment of a tight disk takes one part in so many of the room.
 const ROOM_PER_SEGMENT: i64 = 8;
 
@@ -112,16 +113,22 @@ impl<C: Clone> Replica<C> {
         !maintenance.is_idle()
             || maintenance.discarding_bytes > 0
             || maintenance.check_at <= self.now
-            || (maintenance.hint.may_begin(self.now) && self.log.is_hint_due(self.node.commit()))
+            || self.awaits_hint()
             || (self.gains_by_seal() && self.log.can_end_early())
             || self.awaits_release()
     }
 
+    /// The pause after a failed hint counts too. Otherwise removals would take the space that the next attempt needs.
+    fn awaits_hint(&self) -> bool {
+        let maintenance = &self.maintenance;
+        let is_recent = |failed_at: u64| self.now < failed_at.max(maintenance.progress_at) + GAIN_WAIT_MS;
+        let will_retry = !maintenance.lacks_hints() && maintenance.hint_fails_since.is_some_and(is_recent);
+        (maintenance.hint.may_begin(self.now) || will_retry) && self.log.is_hint_due(self.node.commit())
+    }
+
     fn awaits_release(&self) -> bool {
         let since = self.maintenance.progress_at.max(self.account.pressure_since);
-        self.account.pressure == Pressure::Starved
-            && self.now < since + RELEASE_WAIT_MS
-            && self.keeps_files_for_others()
+        self.account.pressure == Pressure::Starved && self.now < since + GAIN_WAIT_MS && self.keeps_files_for_others()
     }
 
     pub(super) fn keeps_files_for_others(&self) -> bool {

@@ -145,7 +145,7 @@ fn messages_leave_the_last_space_to_deletes() {
     let mut alone = on_a_full_disk();
     alone.pass(10);
     // No spare segment is recycled.
-    alone.replica.maintenance.hint_failed(false, 0);
+    alone.replica.maintenance.hint_failed(false, 0, 0);
     let message = record(&[
         Operation::Check { key: b"none", version: 0 }.into(),
         Op::Message { channel: b"news", payload: &[7; 4_000] },

@@ -159,6 +159,25 @@ fn a_hint_that_lacked_space_is_written_as_soon_as_space_is_freed() {
 }
 
 #[test]
+fn a_tight_disk_counts_as_cleaning_while_a_failed_hint_pauses_but_not_for_ever() {
+    let mut alone = on_a_small_disk();
+    let jobs = alone.fill_with_jobs();
+    assert!(alone.takes(remove(&jobs[..1])));
+    let is_cleaning_after_failures = |alone: &mut Alone, rounds: u64| {
+        for _ in 0..rounds {
+            alone.replica.handle(Event::NotHinted { retry: true });
+            alone.replica.log.end_early();
+            alone.pass(100);
+        }
+        alone.replica.count_room_if_near();
+        assert!(alone.replica.log.is_hint_due(alone.replica.node().commit()));
+        alone.replica.space_report().expect("the disk is measured").is_cleaning
+    };
+    assert!(is_cleaning_after_failures(&mut alone, 50));
+    assert!(!is_cleaning_after_failures(&mut alone, 200));
+}
+
+#[test]
 fn a_store_that_an_earlier_release_has_filled_goes_on_until_it_has_shrunk_once() {
     let counted = on_a_small_disk().fill_with_jobs().len() as u64 / JOBS_PER_ENTRY;
     let mut alone = on_a_small_disk();
