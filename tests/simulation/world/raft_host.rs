@@ -39,6 +39,7 @@ impl World {
             time_term: process.time.sample_at(0).leader.term,
             has_only_headroom: self.has_only_headroom(node, driver.replica()),
         };
+        let space_before = driver.replica().space_report();
         let floor = driver.replica().node().floor();
         let mut host = Host { world: self, node, before, floor, jobs: Vec::new(), work: None };
         let wait = driver.turn(&mut host);
@@ -56,7 +57,7 @@ impl World {
             self.report_origins(node, report);
         }
         self.carry_out(node, work);
-        self.note_full_sender(node);
+        self.note_full_sender(node, space_before);
         self.stop_if_asked(node);
         self.maybe_cut_power_within_entry(node);
         self.counts.gathering_turns += u64::from(!wait.takes_requests);

@@ -17,6 +17,7 @@ use apexkv::peers::wire::snapshot_offer::Offer;
 use apexkv::replica::actions::OutgoingSnapshot;
 use apexkv::replica::control::Control;
 use apexkv::replica::event::Event;
+use apexkv::replica::room::SpaceReport;
 use apexkv::runtime::mailbox::bounded;
 use apexkv::storage::compaction::snapshot::{Snapshot, SnapshotError, SnapshotPosition, SnapshotReader};
 use apexkv::storage::files::membership::MembershipEntry;
@@ -199,9 +200,14 @@ impl World {
 
     /// Notes a sender that takes its disk for full. It does so until its next attempt to prepare a segment, even if
     /// space is free by then.
-    pub(crate) fn note_full_sender(&mut self, node: usize) {
+    pub(crate) fn note_full_sender(&mut self, node: usize, before_turn: Option<SpaceReport>) {
         let Some(replica) = self.members[node].process.as_ref().map(|process| process.replica()) else { return };
-        if replica.preparing.is_disk_full() || replica.space_report().is_some_and(|report| report.room < report.exit) {
+        let lacked_room = |report: SpaceReport| {
+            // A turn compacts the log by a count that precedes its applying, which may lower the floor.
+            let fall_of_floor = before_turn.map_or(0, |before| before.floor - report.floor).max(0);
+            report.room - fall_of_floor < report.exit
+        };
+        if replica.preparing.is_disk_full() || replica.space_report().is_some_and(lacked_room) {
             for transfer in self.transfers.iter_mut().filter(|transfer| transfer.from == node) {
                 transfer.sender_was_full = true;
             }
