@@ -112,6 +112,7 @@ class Bank:
         }
         if seed:
             environment["APEXKV_SEED"] = seed
+            environment["APEXKV_SEEDS"] = "1"
         # With one thread, what a test prints would come between its name and its result.
         threads = max(2, os.cpu_count() or 1)
         command = [str(self.programs[SUITES[suite].target]), "--nocapture", f"--test-threads={threads}", "--exact", *tests]
