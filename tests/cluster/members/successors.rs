@@ -189,6 +189,22 @@ fn a_restore_on_one_member_of_a_healthy_cluster_waits_and_never_becomes_a_succes
 }
 
 #[test]
+fn old_nodes_that_start_beside_an_unused_restore_serve() {
+    let mut cluster = certified(3);
+    start_with_key(&mut cluster);
+    cluster.stop_all();
+    let mistaken = &mut cluster.nodes[SURVIVOR];
+    mistaken.environment.push(("APEXKV_TEST_LISTEN_MS".to_owned(), "600000".into()));
+    restore_as(mistaken, &mistaken.data.clone());
+    mistaken.wait_status("answers", |_| true);
+    for node in OLD {
+        cluster.nodes[node].start();
+    }
+    cluster.client_of(&OLD, TIMEOUT).set(b"production", b"1").expect("the old cluster serves");
+    assert_waits(&cluster, SURVIVOR);
+}
+
+#[test]
 fn a_second_restore_from_the_same_source_waits_for_the_first() {
     let mut cluster = certified(3);
     start_with_key(&mut cluster);
