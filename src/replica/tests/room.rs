@@ -175,6 +175,11 @@ fn a_tight_disk_counts_as_cleaning_while_a_failed_hint_pauses_but_not_for_ever()
     };
     assert!(is_cleaning_after_failures(&mut alone, 50));
     assert!(!is_cleaning_after_failures(&mut alone, 200));
+
+    // After a hint has been written, the next failure gets the whole wait again.
+    assert!(alone.replica.maintenance.hint_fails_since.is_some());
+    alone.pass(30_000);
+    assert_eq!(alone.replica.maintenance.hint_fails_since, None);
 }
 
 #[test]
