@@ -205,10 +205,12 @@ fn old_node_returns(cluster: &mut Cluster) {
     features_work(cluster);
 }
 
-/// The files of a directory, except for the two that count and name every start, and a note that old releases remove.
+/// The files of a directory, except for the two that count and name every start, and for the temporary files, which old
+/// releases remove. A stop does not wait for a merge, so it can leave such files.
 fn files(node: &Node) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = std::fs::read_dir(&node.data).expect("it is ours").map(|entry| entry.expect("it is ours").path());
-    let paths = paths.filter(|path| !["identity", "lock", "space-counted.tmp"].iter().any(|name| path.ends_with(name)));
+    let paths = paths.filter(|path| !path.ends_with("identity") && !path.ends_with("lock"));
+    let paths = paths.filter(|path| path.extension().is_none_or(|extension| extension != "tmp"));
     paths.map(|path| (path.clone(), std::fs::read(path).expect("it is ours"))).collect()
 }
 
@@ -224,7 +226,9 @@ fn old_node_is_kept_out(cluster: &mut Cluster, copy: &Path) {
         code == Some(7) && said.contains("manifest has format version 8") && said.contains("newer apexkv"),
         "{said}"
     );
-    assert!(files(node) == before, "the old version has changed the directory");
+    let after = files(node);
+    let changed = before.keys().chain(after.keys()).find(|path| before.get(*path) != after.get(*path));
+    assert_eq!(changed, None, "the old version has changed this file");
 
     std::fs::rename(&node.data, &aside).expect("it is ours");
     copy_directory(copy, &node.data);
