@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from confinement import confinement
+from confinement import confinement, socket_bytes
 from limited import KIB, MIB, Nodes, imitation
 from links import ERRORS, Refused, Request, Route
 from processes import HOST, Failure, Process, Scratch, output, scratch_in
@@ -62,6 +62,11 @@ def resident_bytes(process: Process) -> int:
         return 0
 
 
+def charged_bytes(process: Process, queued: int) -> int:
+    """The kernel takes about twice as much for a small queue as the queue holds, but tells that only of a cgroup."""
+    return resident_bytes(process) + max(queued, socket_bytes(process.child.pid))
+
+
 class ChargedNodes(Nodes):
     """Nodes that serve with and without TLS, and an optional proxy. The last of `charged` and `peaks` is the proxy's."""
 
@@ -94,9 +99,9 @@ class ChargedNodes(Nodes):
     def charged(self) -> list[int]:
         local, remote = queued_bytes()
         nodes = zip(self.nodes, self.ports, self.etcd_ports, strict=True)
-        charged = [resident_bytes(process) + local[port] + local[etcd_port] for process, port, etcd_port in nodes]
+        charged = [charged_bytes(process, local[port] + local[etcd_port]) for process, port, etcd_port in nodes]
         links = sum(remote[port] for port in self.ports)
-        return [*charged, resident_bytes(self.proxy) + local[self.proxy_port] + links if self.proxy else 0]
+        return [*charged, charged_bytes(self.proxy, local[self.proxy_port] + links) if self.proxy else 0]
 
     def note_peaks(self) -> None:
         charged = self.charged()
