@@ -1,6 +1,6 @@
 //! A client's socket. All network I/O with clients goes through it. It has no buffer, and sends never block.
 
-use crate::net::receive_window::{BULK_BYTES, ReceiveWindow};
+use crate::net::receive_window::{BULK_BYTES, ReceiveWindow, stay_small};
 use crate::net::send_queue::SendQueue;
 use crate::net::sockets;
 use crate::runtime::bell::BellListener;
@@ -40,6 +40,10 @@ impl ClientSocket {
         if let Some(unsent_bytes) = memory::socket_unsent_max() {
             // Ignore errors: some sandboxes lack this option.
             let _ = SockRef::from(&stream).set_tcp_notsent_lowat(unsent_bytes);
+        }
+        if allowance::get().is_some() {
+            // Ignore errors: some kernels lack this option.
+            let _ = stay_small(&stream);
         }
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         let peer = stream.peer_addr()?;

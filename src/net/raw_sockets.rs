@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 /// `SO_BUF_LOCK`, which needs Linux 5.15.
 const BUFFER_LOCKS: i32 = 72;
+/// `SOCK_RCVBUF_LOCK`.
+const RECEIVE_BUFFER_LOCK: i32 = 2;
 const FIRST_PASSED_DESCRIPTOR: RawFd = 3;
 
 fn set_option(socket: &impl AsFd, level: i32, name: i32, value: i32) -> io::Result<()> {
@@ -22,6 +24,11 @@ fn set_option(socket: &impl AsFd, level: i32, name: i32, value: i32) -> io::Resu
 /// Lets the kernel tune the sizes of the socket's buffers again, after one was set.
 pub(super) fn unlock_buffers(socket: &impl AsFd) -> io::Result<()> {
     set_option(socket, libc::SOL_SOCKET, BUFFER_LOCKS, 0)
+}
+
+/// Keeps the kernel from tuning the size of the socket's receive buffer.
+pub(super) fn lock_receive_buffer(socket: &impl AsFd) -> io::Result<()> {
+    set_option(socket, libc::SOL_SOCKET, BUFFER_LOCKS, RECEIVE_BUFFER_LOCK)
 }
 
 /// Sets the largest window that TCP offers. A larger receive buffer alone does not raise that bound.

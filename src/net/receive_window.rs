@@ -4,7 +4,7 @@
 //! as the kernel sees fit, or in a crowd to half of its allowance. A socket that shrinks may drop one burst, which
 //! costs its client 200 ms.
 
-use crate::net::raw_sockets::{clamp_window, unlock_buffers};
+use crate::net::raw_sockets::{clamp_window, lock_receive_buffer, unlock_buffers};
 use crate::runtime::memory;
 use rustix::net::sockopt::{ip_mtu, ipv6_mtu};
 use socket2::SockRef;
@@ -32,6 +32,12 @@ pub(crate) fn start_small(listener: &TcpListener, connections_max: usize) -> io:
         unlock_buffers(listener)?;
     }
     Ok(())
+}
+
+/// Keeps an accepted socket at its size until the first [`ReceiveWindow::fit`]. Otherwise the kernel may enlarge the
+/// window during the first large receive, and a near client fills that window before the receive returns.
+pub(crate) fn stay_small(socket: &TcpStream) -> io::Result<()> {
+    lock_receive_buffer(socket)
 }
 
 fn set_size(socket: SockRef<'_>, bytes: usize) -> io::Result<()> {

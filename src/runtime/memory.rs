@@ -44,6 +44,8 @@ const THREAD_KERNEL_BYTES: u64 = 28 << 10;
 /// The unsent bytes in a client's socket, before [scaling](scaled). The kernel adds up to one segment to them.
 const SOCKET_UNSENT_BYTES: u64 = 512 << 10;
 const SOCKET_SEGMENT_BYTES: u64 = 64 << 10;
+/// The kernel's memory for the smallest [window](crate::net::receive_window) of a socket, when that window is full.
+const SOCKET_INPUT_BYTES: u64 = 20 << 10;
 /// No process fills its memory faster.
 const GROWTH_PER_MS_MAX: i64 = 64 << 20;
 const VALIDITY_MS_MAX: i64 = 100;
@@ -217,8 +219,11 @@ pub(crate) fn set_full_sockets(count: usize, buffer_in_crowd: Option<usize>) {
 }
 
 /// Returns the kernel's memory for sockets. The cgroup's number is exact, but can be late or missing.
+///
+/// Input counts before it arrives, because sockets fill when a shortage has already stopped the node from reading them.
 fn socket_bytes() -> u64 {
-    SOCKET_BYTES.load(Relaxed).max(limit::socket_bytes())
+    let input_bytes = allowance::connections() as u64 * SOCKET_INPUT_BYTES;
+    (SOCKET_BYTES.load(Relaxed) + input_bytes).max(limit::socket_bytes())
 }
 
 /// Returns the bytes that new keys leave free.

@@ -60,7 +60,9 @@ impl Resizer {
         let now = Instant::now();
         let is_due = now >= self.next_read;
         // Work may wait for the memory of sockets, so a large amount must not count long after it was freed.
-        if is_due || limit::socket_bytes() > memory::plan().floor() as u64 {
+        let is_large = limit::socket_bytes() > memory::plan().floor() as u64;
+        // In a shortage, a second is too long to overlook sockets that fill.
+        if is_due || is_large || memory::is_short() {
             limit::measure_sockets();
         }
         if is_due {

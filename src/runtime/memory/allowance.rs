@@ -19,10 +19,15 @@ pub(crate) fn set_connections(count: usize) {
     CONNECTIONS.store(count, Relaxed);
 }
 
+#[inline]
+pub(super) fn connections() -> usize {
+    CONNECTIONS.load(Relaxed)
+}
+
 /// Returns the allowance, if the connections are a crowd.
 #[inline]
 pub(crate) fn get() -> Option<usize> {
-    let connections = CONNECTIONS.load(Relaxed);
+    let connections = connections();
     let pool = plan().allowances();
     (connections * AMPLE_BYTES > pool).then(|| pool / connections)
 }
