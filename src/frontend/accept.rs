@@ -87,7 +87,7 @@ impl Port {
                 port.host.node.outlet.metrics.connections_open.lower();
             }
         };
-        allowance::set_connections(self.connections.count());
+        self.connections.report_count(allowance::set_connections);
         let thread_name = format!("client-{}", connection.replies.id());
         let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
             set_batch_policy();
@@ -102,7 +102,7 @@ impl Port {
                 }
             }
             connection.end(|| uncount(&port));
-            allowance::set_connections(port.connections.count());
+            port.connections.report_count(allowance::set_connections);
         });
         if let Err(error) = started {
             uncount(self);

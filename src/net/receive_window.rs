@@ -12,8 +12,8 @@ use std::io;
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-/// A receive of fewer bytes leaves the window as it is.
-pub(crate) const BULK_BYTES: usize = 2 << 10;
+/// A receive of fewer bytes leaves the window as it is. One full packet has more, even if it is read alone.
+pub(crate) const BULK_BYTES: usize = 1 << 10;
 /// A smaller buffer holds too few packets for TCP to work well.
 const BYTES_MIN: usize = 8 << 10;
 /// The size with which Linux starts a socket.
