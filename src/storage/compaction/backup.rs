@@ -4,8 +4,9 @@
 //! pins it without I/O. Any thread can then read it (with file reads, not through memory maps) and gets the same result
 //! however the log and the files change. Of their records, only those that were live after that entry are read.
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::raft::EntryId;
+use crate::runtime::grants::buffers;
 use crate::storage::compaction::snapshot::{Snapshot, SnapshotMaker, SnapshotPosition, SnapshotReader};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::NEVER;
@@ -209,7 +210,7 @@ impl AllRecords {
                     None => self.snapshot = None,
                 }
             } else if self.entry_start < self.entries.len() {
-                count += self.continue_entry(start.saturating_add(budget), out);
+                count += self.continue_entry(start.saturating_add(budget), out)?;
             } else if let Some(slice) = self.slices.next() {
                 slice.write_to(&mut self.entries)?;
             } else {
@@ -220,7 +221,7 @@ impl AllRecords {
     }
 
     /// Appends the effects of the next entry until `out` has `enough` bytes, and returns their number.
-    fn continue_entry(&mut self, enough: usize, out: &mut Vec<u8>) -> u32 {
+    fn continue_entry(&mut self, enough: usize, out: &mut Vec<u8>) -> Result<u32> {
         let (entry, bytes) = record::view(&self.entries[self.entry_start..]);
         let took_effect = self.effects.as_slice()[0];
         let unread = if took_effect { &entry.payload[self.payload_read..] } else { &[] };
@@ -228,10 +229,12 @@ impl AllRecords {
         for op in record::ops(unread).flatten() {
             self.payload_read += op.bytes();
             let Some(op) = op.effect() else { continue };
+            buffers::reserve(out, record::HEADER_BYTES + op.bytes())
+                .map_err(|source| Error::io("copy a value")(source))?;
             data_file::encode_record(out, entry.id, op);
             count += 1;
             if out.len() >= enough && self.payload_read < entry.payload.len() {
-                return count;
+                return Ok(count);
             }
         }
         self.effects.next();
@@ -241,6 +244,6 @@ impl AllRecords {
             self.entries = Vec::new();
             self.entry_start = 0;
         }
-        count
+        Ok(count)
     }
 }

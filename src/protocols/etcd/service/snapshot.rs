@@ -9,8 +9,12 @@ use crate::protocols::etcd::messages::SnapshotResponse;
 use crate::protocols::etcd::service::job::message;
 use crate::protocols::etcd::service::unary::Sender;
 use crate::protocols::etcd::status::{Code, Status, denial};
+use crate::runtime::grants::account::LASTING_SHORTAGE;
+use crate::runtime::grants::step;
+use crate::runtime::memory::Claim;
 use crate::runtime::threads;
 use crate::service::fault::Fault;
+use crate::service::limits::READ_STEP_BYTES;
 use crate::service::users::audit::Act;
 use apexkv_client::backup::Trailer;
 use crossbeam_channel::Receiver;
@@ -47,6 +51,13 @@ pub(super) fn start(sender: Sender) -> Result<Box<dyn Call>, Status> {
     Ok(Box::new(SnapshotCall(receiver)))
 }
 
+/// Waits for the memory of the next part, as BACKUP does. A node has few backups, and a refusal would end one.
+fn read_part(stream: &mut BackupStream, records: &mut Vec<u8>) -> Result<u32, Status> {
+    let _step = step::Step::begin();
+    step::cover_or_go_on(Claim::Buffer, READ_STEP_BYTES, LASTING_SHORTAGE);
+    stream.read(records).map_err(unavailable)
+}
+
 /// A reply, or the end of the call.
 type SnapshotStep = Result<SnapshotResponse, Status>;
 
@@ -65,7 +76,7 @@ impl SnapshotOutput {
         let mut stream = BackupStream::of_state(permit, state).map_err(unavailable)?;
         self.expected_bytes = stream.bytes;
         let mut records = Vec::new();
-        let mut count = stream.read(&mut records).map_err(unavailable)?;
+        let mut count = read_part(&mut stream, &mut records)?;
         let header = stream.header.encode_before(&records);
         let mut trailer = Trailer::behind(&header);
         self.write(&header)?;
@@ -76,7 +87,7 @@ impl SnapshotOutput {
                 return Err(ABANDONED);
             }
             records.clear();
-            count = stream.read(&mut records).map_err(unavailable)?;
+            count = read_part(&mut stream, &mut records)?;
         }
         self.write(&trailer.encode())?;
         self.write(&vec![0; (self.sent_bytes.next_multiple_of(ALIGNMENT) - self.sent_bytes) as usize])?;
