@@ -173,7 +173,7 @@ impl Frontend {
             threads: Vec::new(),
         };
         let shared = Arc::clone(&port.host.node.shared);
-        let flush = move || outlet.flusher.run(|| shared.stall_limits(), || outlet.memory.output.is_exhausted());
+        let flush = move || outlet.flusher.run(|| shared.stall_limits(), &outlet.memory.output);
         frontend.threads.push(spawn("client-flusher", flush)?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);

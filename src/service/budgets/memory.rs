@@ -117,6 +117,10 @@ impl Share {
         self.limit.get()
     }
 
+    pub(in crate::service) fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
     pub(crate) fn is_exhausted(&self) -> bool {
         self.is_above(1)
     }

@@ -5,6 +5,7 @@
 use crate::error::Result;
 use crate::runtime::memory::{self, allowance};
 use crate::runtime::wake::Wake;
+use crate::service::budgets::memory::Share;
 use crossbeam_channel::{Receiver, Sender};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::cmp::Reverse;
@@ -81,7 +82,8 @@ impl Flusher {
     ///
     /// All reads wait while the output share is exhausted. So each time that has lasted for a full round, the client
     /// with the most unsent bytes is evicted, and so are further clients that read nothing.
-    pub(crate) fn run(&self, current_limits: impl Fn() -> StallLimits, is_exhausted: impl Fn() -> bool) {
+    pub(crate) fn run(&self, current_limits: impl Fn() -> StallLimits, output: &Share) {
+        let is_exhausted = || output.is_exhausted();
         // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable
         // only when much of its buffer is free, but a slow client that reads any byte is making progress and must not
         // be closed.
@@ -119,7 +121,7 @@ impl Flusher {
             if try_all {
                 let is_exhausted_now = is_exhausted();
                 if was_exhausted && is_exhausted_now {
-                    evict_for_memory(&watched[..lasting], round, &is_exhausted);
+                    evict_for_memory(&watched[..lasting], spares_workers(&watched, output.used()), round, is_exhausted);
                 }
                 lasting = watched.len();
                 was_exhausted = is_exhausted_now;
@@ -127,7 +129,7 @@ impl Flusher {
             if !is_exhausted() {
                 last_relief = Instant::now();
             } else if last_relief.elapsed() >= check_interval {
-                evict_largest_if_stalled(&watched, round);
+                evict_largest_if_stalled(&watched, spares_workers(&watched, output.used()), round);
                 last_relief = Instant::now();
             }
             while let Ok(connection) = self.arrivals.try_recv() {
@@ -158,14 +160,26 @@ impl Flusher {
     }
 }
 
+/// An evicted worker loses its jobs. So workers stay while they have less than half of the share's `used_bytes`.
+fn spares_workers(watched: &[Arc<dyn BlockedClient>], used_bytes: usize) -> bool {
+    let workers = watched.iter().filter(|client| client.is_worker());
+    let worker_bytes: usize = workers.map(|worker| Arc::clone(worker).unsent()).sum();
+    2 * worker_bytes < used_bytes
+}
+
 /// Evicts all unauthenticated clients, since there may be thousands. While the share `is_exhausted`, also evicts the
 /// client with the most unsent bytes, and then those that have read nothing for a `round`, the largest first.
-fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exhausted: impl Fn() -> bool) {
+fn evict_for_memory(
+    watched: &[Arc<dyn BlockedClient>],
+    spares_workers: bool,
+    round: Duration,
+    is_exhausted: impl Fn() -> bool,
+) {
     let mut holders = Vec::new();
     for client in watched {
         if client.is_unauthenticated() {
             Arc::clone(client).evict_for_memory();
-        } else {
+        } else if !(spares_workers && client.is_worker()) {
             holders.push((Arc::clone(client).unsent(), client));
         }
     }
@@ -183,10 +197,10 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
 }
 
 /// The commands of stalled clients refill the share after each eviction, so others cannot wait a round for each.
-fn evict_largest_if_stalled(watched: &[Arc<dyn BlockedClient>], round: Duration) {
+fn evict_largest_if_stalled(watched: &[Arc<dyn BlockedClient>], spares_workers: bool, round: Duration) {
     let holders = watched.iter().map(|client| (Arc::clone(client).unsent(), client));
     let goes_first = |client: &Arc<dyn BlockedClient>| !client.is_worker() && Arc::clone(client).has_stalled(round);
-    let spares_workers = holders.clone().any(|(unsent, client)| unsent > 0 && goes_first(client));
+    let spares_workers = spares_workers || holders.clone().any(|(unsent, client)| unsent > 0 && goes_first(client));
     let candidates = holders.filter(|(_, client)| !(spares_workers && client.is_worker()));
     if let Some((1.., largest)) = candidates.max_by_key(|(unsent, _)| *unsent)
         && Arc::clone(largest).has_stalled(round)

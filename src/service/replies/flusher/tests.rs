@@ -10,6 +10,8 @@ enum Kind {
     Stalled,
     Anonymous,
     StalledWorker,
+    /// Stands for the holders that the flusher does not watch, such as etcd calls and forwarded batches.
+    Unwatched,
     /// Counts as a worker at some calls only.
     Changing,
 }
@@ -43,7 +45,7 @@ impl BlockedClient for Stuck {
 
     fn is_worker(&self) -> bool {
         static CALLS: AtomicUsize = AtomicUsize::new(0);
-        self.kind == StalledWorker || (self.kind == Changing && CALLS.fetch_add(1, SeqCst).is_multiple_of(3))
+        self.kind == StalledWorker || (self.kind == Changing && !CALLS.fetch_add(1, SeqCst).is_multiple_of(3))
     }
 
     fn evict_for_memory(self: Arc<Self>) {
@@ -51,13 +53,31 @@ impl BlockedClient for Stuck {
     }
 }
 
+/// Returns which clients `evict` closes. It gets the watched clients, and a function for the used bytes of the share.
+fn evicted_by<const N: usize>(
+    clients: [(Kind, usize); N],
+    evict: impl FnOnce(&[Arc<dyn BlockedClient>], &dyn Fn() -> usize),
+) -> [bool; N] {
+    let clients = clients.map(|(kind, unsent)| Arc::new(Stuck { kind, unsent, is_evicted: AtomicBool::new(false) }));
+    let watched = clients.iter().filter(|client| client.kind != Unwatched);
+    let watched: Vec<_> = watched.map(|client| Arc::clone(client) as Arc<dyn BlockedClient>).collect();
+    let used =
+        || clients.iter().filter(|client| !client.is_evicted.load(SeqCst)).map(|client| client.unsent).sum::<usize>();
+    evict(&watched, &used);
+    clients.map(|client| client.is_evicted.load(SeqCst))
+}
+
 /// Returns which clients one round evicts from a share of `limit` bytes.
 fn evicted<const N: usize>(clients: [(Kind, usize); N], limit: usize) -> [bool; N] {
-    let clients = clients.map(|(kind, unsent)| Arc::new(Stuck { kind, unsent, is_evicted: AtomicBool::new(false) }));
-    let watched = clients.clone().map(|client| client as Arc<dyn BlockedClient>);
-    let held = || clients.iter().filter(|client| !client.is_evicted.load(SeqCst)).map(|client| client.unsent);
-    evict_for_memory(&watched, Duration::ZERO, || held().sum::<usize>() >= limit);
-    clients.map(|client| client.is_evicted.load(SeqCst))
+    evicted_by(clients, |watched, used| {
+        evict_for_memory(watched, spares_workers(watched, used()), Duration::ZERO, || used() >= limit);
+    })
+}
+
+fn evicted_between_rounds<const N: usize>(clients: [(Kind, usize); N]) -> [bool; N] {
+    evicted_by(clients, |watched, used| {
+        evict_largest_if_stalled(watched, spares_workers(watched, used()), Duration::ZERO)
+    })
 }
 
 #[test]
@@ -83,11 +103,7 @@ fn a_client_without_bytes_in_the_output_share_is_not_evicted_for_it() {
 #[test]
 fn between_rounds_only_the_largest_client_is_evicted_and_only_if_it_has_stalled() {
     for kind in [Reading, Stalled] {
-        let clients = [(Stalled, 10), (kind, 30)];
-        let clients =
-            clients.map(|(kind, unsent)| Arc::new(Stuck { kind, unsent, is_evicted: AtomicBool::new(false) }));
-        evict_largest_if_stalled(&clients.clone().map(|client| client as Arc<dyn BlockedClient>), Duration::ZERO);
-        assert_eq!(clients.map(|client| client.is_evicted.load(SeqCst)), [false, kind == Stalled]);
+        assert_eq!(evicted_between_rounds([(Stalled, 10), (kind, 30)]), [false, kind == Stalled]);
     }
 }
 
@@ -96,6 +112,19 @@ fn a_client_with_popped_items_is_evicted_last() {
     let clients = [(Stalled, 10), (StalledWorker, 30), (Stalled, 20)];
     assert_eq!(evicted(clients, 35), [true, false, true]);
     assert_eq!(evicted(clients, 25), [true; 3]);
+}
+
+#[test]
+fn a_stalled_worker_stays_while_others_have_most_of_the_share() {
+    for worker_bytes in 1..100 {
+        let clients = [(Reading, 20), (Reading, 30), (StalledWorker, worker_bytes)];
+        let has_most = worker_bytes >= 50;
+        assert_eq!(evicted(clients, 1), [false, !has_most, has_most], "{worker_bytes}");
+        assert_eq!(evicted_between_rounds(clients), [false, false, has_most], "{worker_bytes}");
+        let clients = [(Unwatched, 50), (StalledWorker, worker_bytes)];
+        assert_eq!(evicted(clients, 1), [false, has_most], "{worker_bytes}");
+        assert_eq!(evicted_between_rounds(clients), [false, has_most], "{worker_bytes}");
+    }
 }
 
 #[test]
