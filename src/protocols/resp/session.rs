@@ -114,7 +114,7 @@ fn ping(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Comman
         2 => Some(echo(state, context, args)?),
         _ => return Err(wrong_arity("ping").into()),
     };
-    if state.version == 2 && state.is_subscribed() {
+    if state.only_listens() {
         return Ok(Reply::Array(vec![Reply::bytes("pong"), echoed.unwrap_or(Reply::bytes(""))]));
     }
     Ok(echoed.unwrap_or(Reply::simple("PONG")))

@@ -17,6 +17,7 @@ use crate::protocols::resp::revocation::RevocationCheck;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::tracking::Tracking;
 use crate::replica::permissions::Permissions;
+use crate::runtime::memory::allowance::ListenerMark;
 use crate::service::activity::monitors::Monitoring;
 use crate::service::budgets::memory::Reservation;
 use crate::service::cluster::node_view::{RedisPersona, SentinelPort};
@@ -31,6 +32,7 @@ use crate::service::session::SocketAddresses;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -92,6 +94,7 @@ pub(super) struct RespState {
     pub(super) takes_moving: bool,
     pub(super) sentinel: Option<Sentinel>,
     pub(super) subscriptions: Option<Subscriptions>,
+    pub(super) listener_mark: OnceCell<ListenerMark>,
     pub(super) monitoring: Option<Monitoring>,
     pub(super) tracking: Option<Tracking>,
     pub(super) reply_mode: ReplyMode,
@@ -273,6 +276,7 @@ impl RespState {
             takes_moving: false,
             sentinel: options.sentinel_at(addresses).cloned().map(Sentinel::new),
             subscriptions: None,
+            listener_mark: OnceCell::new(),
             monitoring: None,
             tracking: None,
             reply_mode: ReplyMode::On,
@@ -297,9 +301,12 @@ impl RespState {
         }
     }
 
-    /// Shows the connection's state to CLIENT LIST. Call it before the reply to a change.
+    /// Shows the connection's state to CLIENT LIST and to the count of memory. Call it before the reply to a change.
     pub(super) fn publish(&self) {
         let Some(Registration { record, .. }) = &self.registration else { return };
+        if self.only_listens() {
+            self.listener_mark.get_or_init(ListenerMark::new);
+        }
         let count_of = |kind| self.subscriptions.as_ref().map_or(0, |subscriptions| subscriptions.count_of(kind));
         record.session.replies.label.lock().name.clone_from(&self.name);
         let details = &mut *record.details.lock();
@@ -381,6 +388,11 @@ impl RespState {
 
     pub(super) fn is_subscribed(&self) -> bool {
         self.subscriptions.as_ref().is_some_and(|subscriptions| subscriptions.count() > 0)
+    }
+
+    /// Whether the client is a RESP2 subscriber, which may send nothing but changes of subscriptions, and PING.
+    pub(super) fn only_listens(&self) -> bool {
+        self.version == 2 && self.is_subscribed()
     }
 
     pub(super) fn is_listening(&self) -> bool {

@@ -43,7 +43,7 @@ const NO_ROOT_SECRET: &str =
 /// Restricts the commands of a RESP2 subscriber, which could not tell other replies from messages.
 pub(super) fn check_allowed(state: &RespState, command: &str) -> Result<(), Fault> {
     let is_allowed = || command.ends_with("subscribe") || matches!(command, "ping" | "quit" | "reset");
-    if state.version == 3 || !state.is_subscribed() || is_allowed() {
+    if !state.only_listens() || is_allowed() {
         return Ok(());
     }
     Err(format!(

@@ -116,6 +116,44 @@ fn a_small_node_serves_hundreds_of_waiting_workers() {
     }
 }
 
+/// Connects subscribers until the node refuses one.
+fn all_subscribers(node: &Node, version: u8) -> Vec<Redis> {
+    wait_until("earlier clients to leave", || node.metric("client_connections") < 5);
+    let mut subscribers = Vec::new();
+    loop {
+        let mut client = node.redis();
+        let greeting = client.wire(&format!("HELLO {version}"));
+        if greeting.starts_with('-') {
+            assert_eq!(greeting, "-ERR max number of clients reached");
+            return subscribers;
+        }
+        assert!(client.wire("SUBSCRIBE news").ends_with("news :1"));
+        subscribers.push(client);
+    }
+}
+
+#[test]
+fn resp2_subscribers_need_no_memory_for_unread_input() {
+    let mut cluster = contained("0::/", &[]);
+    // This limit leaves --max-connections as it is.
+    write(&cluster, "sys/fs/cgroup/memory.high", &(64 << 20).to_string());
+    cluster.start_all();
+    cluster.wait_all_upgraded();
+    let node = &cluster.nodes[0];
+    let value = "x".repeat(100 << 10);
+    assert_eq!(node.redis().call(&["SET", "key", &value]).expect("a reply"), Reply::ok());
+    // The first crowd may leave memory in use, but must not leave its marks behind.
+    drop(all_subscribers(node, 2));
+    let with_resp3 = all_subscribers(node, 3).len();
+    let mut subscribers = all_subscribers(node, 2);
+    assert!(subscribers.len() > with_resp3 + with_resp3 / 8, "{} against {with_resp3}", subscribers.len());
+
+    for subscriber in &mut subscribers {
+        assert!(subscriber.wire("UNSUBSCRIBE").ends_with("news :0"));
+    }
+    assert!(subscribers[0].run("GET key") == Reply::Text(value), "former subscribers must not stop large replies");
+}
+
 #[test]
 fn a_field_of_64_mib_needs_no_flag() {
     let cluster = started_with(2_048, &["--request-timeout", "60s"]);

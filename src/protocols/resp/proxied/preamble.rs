@@ -246,6 +246,7 @@ fn settings_of(state: &RespState) -> Vec<u8> {
         id: _,
         node: _,
         registration: _,
+        listener_mark: _,
         addresses: _,
         persona: _,
         is_relay: _,
