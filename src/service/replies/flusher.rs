@@ -84,6 +84,7 @@ impl Flusher {
     /// with the most unsent bytes is evicted, and so are further clients that read nothing.
     pub(crate) fn run(&self, current_limits: impl Fn() -> StallLimits, output: &Share) {
         let is_exhausted = || output.is_exhausted();
+        let used_bytes = || output.used().min(output.limit());
         // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable
         // only when much of its buffer is free, but a slow client that reads any byte is making progress and must not
         // be closed.
@@ -121,7 +122,7 @@ impl Flusher {
             if try_all {
                 let is_exhausted_now = is_exhausted();
                 if was_exhausted && is_exhausted_now {
-                    evict_for_memory(&watched[..lasting], spares_workers(&watched, output.used()), round, is_exhausted);
+                    evict_for_memory(&watched[..lasting], spares_workers(&watched, used_bytes()), round, is_exhausted);
                 }
                 lasting = watched.len();
                 was_exhausted = is_exhausted_now;
@@ -129,7 +130,7 @@ impl Flusher {
             if !is_exhausted() {
                 last_relief = Instant::now();
             } else if last_relief.elapsed() >= check_interval {
-                evict_largest_if_stalled(&watched, spares_workers(&watched, output.used()), round);
+                evict_largest_if_stalled(&watched, spares_workers(&watched, used_bytes()), round);
                 last_relief = Instant::now();
             }
             while let Ok(connection) = self.arrivals.try_recv() {
