@@ -17,7 +17,7 @@ use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
 use crate::runtime::grants::account::trim_heap;
 use crate::runtime::grants::audit;
-use crate::runtime::memory::{self, allowance};
+use crate::runtime::memory::{self, census};
 use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crate::service::budgets::message_holders::MessageHolder;
@@ -87,7 +87,7 @@ impl Port {
                 port.host.node.outlet.metrics.connections_open.lower();
             }
         };
-        self.connections.report_count(allowance::set_connections);
+        self.connections.report_count(census::set_connections);
         let thread_name = format!("client-{}", connection.replies.id());
         let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
             set_batch_policy();
@@ -102,7 +102,7 @@ impl Port {
                 }
             }
             connection.end(|| uncount(&port));
-            port.connections.report_count(allowance::set_connections);
+            port.connections.report_count(census::set_connections);
         });
         if let Err(error) = started {
             uncount(self);

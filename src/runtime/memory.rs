@@ -22,6 +22,7 @@
 //! for every 320 bytes of memory.
 
 pub(crate) mod allowance;
+pub(crate) mod census;
 pub(crate) mod limit;
 pub(crate) mod records;
 
@@ -222,7 +223,7 @@ pub(crate) fn set_full_sockets(count: usize, buffer_in_crowd: Option<usize>) {
 ///
 /// Input counts before it arrives, because sockets fill when a shortage has already stopped the node from reading them.
 fn socket_bytes() -> u64 {
-    let input_bytes = allowance::senders() as u64 * SOCKET_INPUT_BYTES;
+    let input_bytes = census::senders() as u64 * SOCKET_INPUT_BYTES;
     (SOCKET_BYTES.load(Relaxed) + input_bytes).max(limit::socket_bytes())
 }
 

@@ -17,7 +17,7 @@ use crate::protocols::resp::revocation::RevocationCheck;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::tracking::Tracking;
 use crate::replica::permissions::Permissions;
-use crate::runtime::memory::allowance::ListenerMark;
+use crate::runtime::memory::census::ListenerMark;
 use crate::service::activity::monitors::Monitoring;
 use crate::service::budgets::memory::Reservation;
 use crate::service::cluster::node_view::{RedisPersona, SentinelPort};

@@ -9,7 +9,7 @@ use crate::net::accept::Connections;
 use crate::net::sockets::has_hung_up;
 use crate::runtime::allocator;
 use crate::runtime::bell::Bell;
-use crate::runtime::memory::{self, allowance};
+use crate::runtime::memory::{self, allowance, census};
 use crate::runtime::metrics::{Counter, Histogram};
 use crate::runtime::notices::Throttle;
 use parking_lot::{Condvar, Mutex};
@@ -174,7 +174,7 @@ impl Proxy {
     pub(super) fn share_memory(&self, growth_max: usize) {
         let connections = self.connections.count();
         // Each connection has two sockets.
-        allowance::set_connections(2 * connections);
+        census::set_connections(2 * connections);
         // Buffers that grow and shrink leave gaps in the heap.
         let affordable = self.settings.memory_max.min(self.memory_for_buffers() / 2);
         let buffers_max = affordable.min(self.buffers_max.load(SeqCst).saturating_add(growth_max));
