@@ -140,8 +140,6 @@ fn resp2_subscribers_need_no_memory_for_unread_input() {
     cluster.start_all();
     cluster.wait_all_upgraded();
     let node = &cluster.nodes[0];
-    let value = "x".repeat(100 << 10);
-    assert_eq!(node.redis().call(&["SET", "key", &value]).expect("a reply"), Reply::ok());
     // The first crowd may leave memory in use, but must not leave its marks behind.
     drop(all_subscribers(node, 2));
     let with_resp3 = all_subscribers(node, 3).len();
@@ -151,7 +149,8 @@ fn resp2_subscribers_need_no_memory_for_unread_input() {
     for subscriber in &mut subscribers {
         assert!(subscriber.wire("UNSUBSCRIBE").ends_with("news :0"));
     }
-    assert!(subscribers[0].run("GET key") == Reply::Text(value), "former subscribers must not stop large replies");
+    let reply = subscribers[0].call(&["SET", "key", &"x".repeat(100 << 10)]).expect("a reply");
+    assert_eq!(reply, Reply::ok(), "former subscribers must not stop large requests");
 }
 
 #[test]
