@@ -22,8 +22,8 @@ use sha2::{Digest, Sha256};
 use std::time::Instant;
 
 const ALIGNMENT: u64 = 512;
-/// Far below the 4 MiB that gRPC libraries accept by default.
-const BLOB_BYTES: usize = 256 << 10;
+/// The connection's thread encodes each blob without a grant.
+const BLOB_BYTES: usize = 64 << 10;
 const ABANDONED: Status = Status::constant(Code::Cancelled, "the snapshot was read too slowly; start another");
 
 fn unavailable(fault: Fault) -> Status {
