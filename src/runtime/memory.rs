@@ -172,6 +172,11 @@ pub(crate) fn connection_bytes(has_tls: bool) -> usize {
     plan().connection_bytes(has_tls)
 }
 
+/// Estimates the memory that the open connections take while they are idle, with the room for their input.
+pub(crate) fn all_connections_bytes(has_tls: bool) -> u64 {
+    (census::connections() * connection_bytes(has_tls)) as u64 + socket_input_bytes()
+}
+
 /// Returns the usable memory: the tightest limit on this process.
 pub(crate) fn size() -> u64 {
     plan().usable()
@@ -219,12 +224,14 @@ pub(crate) fn set_full_sockets(count: usize, buffer_in_crowd: Option<usize>) {
     SOCKET_BYTES.store(count as u64 * each, Relaxed);
 }
 
-/// Returns the kernel's memory for sockets. The cgroup's number is exact, but can be late or missing.
-///
 /// Input counts before it arrives, because sockets fill when a shortage has already stopped the node from reading them.
+fn socket_input_bytes() -> u64 {
+    census::senders() as u64 * SOCKET_INPUT_BYTES
+}
+
+/// Returns the kernel's memory for sockets. The cgroup's number is exact, but can be late or missing.
 fn socket_bytes() -> u64 {
-    let input_bytes = census::senders() as u64 * SOCKET_INPUT_BYTES;
-    (SOCKET_BYTES.load(Relaxed) + input_bytes).max(limit::socket_bytes())
+    (SOCKET_BYTES.load(Relaxed) + socket_input_bytes()).max(limit::socket_bytes())
 }
 
 /// Returns the bytes that new keys leave free.

@@ -31,6 +31,7 @@ pub(super) fn start(
     shared: &Arc<SharedState>,
     mut resizer: Resizer,
     has_explicit_ceiling: bool,
+    has_tls: bool,
 ) -> Result<()> {
     release_free_memory();
     memory::enforce();
@@ -54,6 +55,7 @@ pub(super) fn start(
                 free,
                 reusable: trimmer.reusable_bytes(index),
                 history_to_come,
+                connections: memory::all_connections_bytes(has_tls) as i64,
                 usual_margin: memory::plan().margin() as i64,
             });
             shared.surroundings.update(|surroundings| {
@@ -108,6 +110,8 @@ struct Sample {
     /// The gaps in the heap, if they count as used.
     reusable: i64,
     history_to_come: i64,
+    /// An estimate of the memory that the open connections take.
+    connections: i64,
     /// The margin without any further room for the largest record. New keys never get a part of that room.
     usual_margin: i64,
 }
@@ -120,15 +124,25 @@ struct IndexBounds {
     stop: u64,
 }
 
-/// The largest of the recent values.
+/// A bound of the index, and the memory of the connections that were open then.
+struct PastBound {
+    bytes: i64,
+    connections: i64,
+}
+
+/// The largest of the recent bounds.
+///
+/// New connections count at once, because they last and no shortage ends them. Otherwise a fast producer could fill
+/// the memory that a crowd has just taken.
 #[derive(Default)]
-struct RecentMax(VecDeque<i64>);
+struct RecentMax(VecDeque<PastBound>);
 
 impl RecentMax {
-    fn sample(&mut self, value: i64) -> i64 {
+    fn sample(&mut self, bytes: i64, connections: i64) -> i64 {
         self.0.truncate(LASTING_SAMPLES - 1);
-        self.0.push_front(value);
-        self.0.iter().copied().fold(value, i64::max)
+        self.0.push_front(PastBound { bytes, connections });
+        let without_new_connections = |past: &PastBound| past.bytes - (connections - past.connections).max(0);
+        self.0.iter().map(without_new_connections).fold(bytes, i64::max)
     }
 }
 
@@ -147,7 +161,7 @@ struct CapacityEstimator {
 
 impl CapacityEstimator {
     fn sample(&mut self, sample: Sample) -> IndexBounds {
-        let Sample { index, free, reusable, history_to_come, usual_margin: margin } = sample;
+        let Sample { index, free, reusable, history_to_come, connections, usual_margin: margin } = sample;
         // The gaps in the heap may be too small for the index, so they stand in for at most half of the margin or reserve.
         let from_margin = reusable.min(margin / 2).max(if self.has_explicit_ceiling { margin / 8 * 3 } else { 0 });
         // Workers may take the index a twentieth beyond its limit, and must leave room for replication.
@@ -155,8 +169,8 @@ impl CapacityEstimator {
         let reserve = (margin / 4 - reusable.min(margin / 8)).max(for_workers);
         let from_margin = from_margin.min(margin / 8 * 7 - reserve);
         let room = free + from_margin - history_to_come;
-        let estimate = self.capacity.sample(index + room);
-        let stop = self.stop.sample(index + free + margin - reserve);
+        let estimate = self.capacity.sample(index + room, connections);
+        let stop = self.stop.sample(index + free + margin - reserve, connections);
         if room > margin / 8 {
             self.size_at_shortage = None;
         } else if estimate <= index && self.size_at_shortage.is_none() {

@@ -1,7 +1,7 @@
 use super::*;
 
 fn state(index: i64, free: i64) -> Sample {
-    Sample { index, free, reusable: 0, history_to_come: 0, usual_margin: 64 }
+    Sample { index, free, reusable: 0, history_to_come: 0, connections: 0, usual_margin: 64 }
 }
 
 /// Returns the size from which producers are refused after one sample.
@@ -25,6 +25,17 @@ fn only_lasting_use_of_memory_lowers_the_capacity() {
     assert_eq!(at_once(&mut estimator, 50, -20), 150);
     assert_eq!(lasting(&mut estimator, 50, 70), 120);
     assert_eq!(at_once(&mut estimator, 50, 100), 150);
+}
+
+#[test]
+fn new_connections_lower_both_bounds_at_once() {
+    let mut estimator = CapacityEstimator::default();
+    let mut with_connections = |connections, free| estimator.sample(Sample { connections, ..state(10, free) });
+    assert_eq!(with_connections(5, 140), IndexBounds { capacity: 150, stop: 198 });
+    assert_eq!(with_connections(105, 40), IndexBounds { capacity: 50, stop: 98 });
+    assert_eq!(with_connections(105, -30).capacity, 50, "a short use of memory still does not count");
+    assert_eq!(with_connections(125, 40).capacity, 50, "the measurement corrects an estimate that is too high");
+    assert_eq!(with_connections(5, 40).capacity, 150, "closed connections restore the earlier bound, and no more");
 }
 
 #[test]
