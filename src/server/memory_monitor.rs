@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 /// Memory that is in use for fewer samples does not lower the capacity: buffers, most scripts, and most merges.
 const LASTING_SAMPLES: usize = 60;
+/// A new connection may take its memory only so many samples after it was accepted.
+const HANDSHAKE_SAMPLES: usize = 20;
 /// The heap is trimmed only if this much is in use besides the index and the history.
 const UNTRIMMED_BYTES_MAX: i64 = 16 << 20;
 /// The pause between two trims. A trim holds the allocator's locks, so the pause is also a multiple of its
@@ -124,10 +126,13 @@ struct IndexBounds {
     stop: u64,
 }
 
-/// A bound of the index, and the memory of the connections that were open then.
+/// An earlier bound of the index.
 struct PastBound {
     bytes: i64,
+    /// The memory of the connections that were open.
     connections: i64,
+    /// The part of `connections` that the measurement has surely seen.
+    measured_connections: i64,
 }
 
 /// The largest of the recent bounds.
@@ -140,8 +145,10 @@ struct RecentMax(VecDeque<PastBound>);
 impl RecentMax {
     fn sample(&mut self, bytes: i64, connections: i64) -> i64 {
         self.0.truncate(LASTING_SAMPLES - 1);
-        self.0.push_front(PastBound { bytes, connections });
-        let without_new_connections = |past: &PastBound| past.bytes - (connections - past.connections).max(0);
+        let measured_connections =
+            self.0.iter().take(HANDSHAKE_SAMPLES).map(|past| past.connections).fold(connections, i64::min);
+        self.0.push_front(PastBound { bytes, connections, measured_connections });
+        let without_new_connections = |past: &PastBound| past.bytes - (connections - past.measured_connections).max(0);
         self.0.iter().map(without_new_connections).fold(bytes, i64::max)
     }
 }

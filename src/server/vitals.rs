@@ -2,6 +2,7 @@
 //! [`Surroundings`](crate::replica::surroundings::Surroundings). It reports once per second. While the disks are near
 //! their headroom, it measures and reports their space more often, because that space decides which writes are
 //! admitted. A change of this node's health or links is reported at once, because it changes how many voters may fail.
+//! So is a sharp fall of the index's capacity, because a fast producer fills the memory's margin within a second.
 //!
 //! The memory has a thread of its own (`memory_monitor.rs`), which a hanging file system cannot stop.
 
@@ -38,7 +39,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Free space is measured again before a disk that writes this fast can have reached its headroom.
 const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
 const SPACE_INTERVAL_MIN: Duration = Duration::from_millis(10);
-/// How often this node's health and links are compared with its last stats.
+/// How often this node's state is compared with its last stats, and the peers' reports are taken.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(100);
 
 struct Vitals {
@@ -116,7 +117,6 @@ impl Vitals {
 
     fn watch_space_until(&mut self, end: Instant) {
         loop {
-            self.publish_resources();
             self.publish_history_positions();
             let pause = self.space_interval();
             let left = end.saturating_duration_since(Instant::now());
@@ -136,10 +136,25 @@ impl Vitals {
 
     fn watch_health_for(&mut self, time: Duration) {
         let end = Instant::now() + time;
-        while let Some(left) = end.checked_duration_since(Instant::now()) {
+        loop {
+            self.publish_resources();
             self.send_changed_health();
+            self.send_fallen_capacity();
             self.publish_older_voter();
-            std::thread::sleep(left.min(HEALTH_INTERVAL));
+            std::thread::sleep(end.saturating_duration_since(Instant::now()).min(HEALTH_INTERVAL));
+            if Instant::now() >= end {
+                return;
+            }
+        }
+    }
+
+    fn send_fallen_capacity(&mut self) {
+        let latest = self.surroundings.latest();
+        let Some((sent, capacity)) = self.extras.index_capacity.zip(latest.own_index_capacity) else { return };
+        if sent.saturating_sub(capacity) > memory::margin() / 16 {
+            self.extras.index_capacity = Some(capacity);
+            self.extras.index_stop = latest.own_index_stop;
+            self.send_stats();
         }
     }
 

@@ -39,6 +39,19 @@ fn new_connections_lower_both_bounds_at_once() {
 }
 
 #[test]
+fn connections_that_take_their_memory_late_leave_no_high_bound_behind() {
+    let mut estimator = CapacityEstimator::default();
+    let mut capacity = |connections, free| estimator.sample(Sample { connections, ..state(10, free) }).capacity;
+    assert_eq!(capacity(0, 140), 150);
+    for _ in 0..HANDSHAKE_SAMPLES {
+        assert_eq!(capacity(100, 110), 120);
+    }
+    for _ in 0..LASTING_SAMPLES {
+        assert_eq!(capacity(100, 40), 50);
+    }
+}
+
+#[test]
 fn deletes_make_room_although_no_memory_becomes_free() {
     let mut estimator = CapacityEstimator::default();
     assert_eq!(lasting(&mut estimator, 140, -3), 140);
