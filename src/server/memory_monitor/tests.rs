@@ -35,7 +35,14 @@ fn new_connections_lower_both_bounds_at_once() {
     assert_eq!(with_connections(105, 40), IndexBounds { capacity: 50, stop: 98 });
     assert_eq!(with_connections(105, -30).capacity, 50, "a short use of memory still does not count");
     assert_eq!(with_connections(125, 40).capacity, 50, "the measurement corrects an estimate that is too high");
-    assert_eq!(with_connections(5, 40).capacity, 150, "closed connections restore the earlier bound, and no more");
+    assert_eq!(with_connections(5, 40).capacity, 150, "closed connections restore the earlier bound");
+}
+
+#[test]
+fn closed_connections_raise_no_bound_above_its_measurement() {
+    let mut estimator = CapacityEstimator::default();
+    assert_eq!(estimator.sample(Sample { connections: 100, ..state(10, 40) }).capacity, 50);
+    assert_eq!(estimator.sample(state(10, 60)).capacity, 70);
 }
 
 #[test]
