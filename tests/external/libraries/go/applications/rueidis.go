@@ -11,6 +11,15 @@ import (
 	"github.com/redis/rueidis/rueidislock"
 )
 
+// loadLockScript takes one lock patiently. WithContext waits for ever if an attempt times out while the server lacks the
+// library's script, on Redis too.
+func loadLockScript(ctx context.Context, options rueidis.ClientOption) {
+	locker := must(rueidislock.NewLocker(rueidislock.LockerOption{ClientOption: options, NoLoopTracking: true, TryNextAfter: longTimeout}))
+	defer locker.Close()
+	_, release, err := locker.TryWithContext(ctx, "first-lock")
+	must(release, err)()
+}
+
 func rueidisChecks() checks {
 	ctx := context.Background()
 	options := must(rueidis.ParseURL(redisURL))
@@ -19,6 +28,7 @@ func rueidisChecks() checks {
 		options.ConnWriteTimeout = longTimeout
 		lockOptions = rueidislock.LockerOption{ClientOption: options, NoLoopTracking: true, TryNextAfter: longTimeout}
 	}
+	loadLockScript(ctx, options)
 	reader := must(rueidis.NewClient(options))
 	writer := must(rueidis.NewClient(options))
 	lockers := []rueidislock.Locker{must(rueidislock.NewLocker(lockOptions)), must(rueidislock.NewLocker(lockOptions))}
