@@ -15,6 +15,9 @@ pub const APPENDS_UNDER_WAY_MAX: usize = 128;
 /// from delaying them by a whole round trip.
 const BATCHING_TICKS: u32 = 2;
 
+/// A narrowed window grows by one part in so many of the bytes that the follower acknowledges.
+const WINDOW_GROWTH_DIVISOR: u64 = 8;
+
 /// How the leader sends entries to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ProgressMode {
@@ -61,6 +64,8 @@ pub(super) struct FollowerProgress {
     /// Unacknowledged appends, as (last index, bytes).
     inflight: VecDeque<(u64, u64)>,
     inflight_bytes: u64,
+    /// This follower's own limit for `inflight_bytes`, which applies beside the general window.
+    narrowed_window: u64,
     /// The extra time for the largest append that is not acknowledged, and the last index of those that get any.
     pub(super) allowance_ticks: u32,
     allowance_until: u64,
@@ -87,6 +92,7 @@ impl FollowerProgress {
             batching_ticks: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
+            narrowed_window: u64::MAX,
             allowance_ticks: 0,
             allowance_until: 0,
         }
@@ -97,6 +103,7 @@ impl FollowerProgress {
         match self.mode {
             ProgressMode::Probe | ProgressMode::Snapshot => self.pause == 0 && self.arriving_ticks == 0,
             ProgressMode::Replicate => {
+                let window = window.min(self.narrowed_window);
                 self.next <= last && self.inflight_bytes < window && self.inflight.len() < APPENDS_UNDER_WAY_MAX
             }
         }
@@ -143,6 +150,7 @@ impl FollowerProgress {
         self.matched = self.matched.max(matched);
         while let Some((_, bytes)) = self.inflight.pop_front_if(|(last, _)| *last <= self.matched) {
             self.inflight_bytes -= bytes;
+            self.narrowed_window = self.narrowed_window.saturating_add(bytes.div_ceil(WINDOW_GROWTH_DIVISOR));
         }
         if self.matched >= self.allowance_until {
             self.allowance_ticks = 0;
@@ -198,6 +206,14 @@ impl FollowerProgress {
         self.arriving_ticks = 0;
     }
 
+    /// Halves the window, because the follower has rejected an append and with it all later ones in flight.
+    ///
+    /// A follower takes only as much at once as its prepared segments hold. If most of each window were sent in vain, a
+    /// follower with small segments would never catch up with a fast writer.
+    pub(super) fn narrow_window(&mut self, window: u64, append_bytes: u64) {
+        self.narrowed_window = (window.min(self.narrowed_window) / 2).max(append_bytes);
+    }
+
     /// Goes back to probing from `next`. The first probe is sent after `pause` ticks.
     pub(super) fn probe(&mut self, next: u64, pause: u32) {
         self.mode = ProgressMode::Probe;
@@ -221,6 +237,7 @@ impl FollowerProgress {
         self.stalled_ticks = 0;
         self.highest_matched = 0;
         self.refusals = 0;
+        self.narrowed_window = u64::MAX;
         self.unacknowledged_ticks = 0;
         self.arriving_ticks = 0;
         self.snapshot_ticks = 0;

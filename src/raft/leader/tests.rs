@@ -1,8 +1,8 @@
 use super::*;
+use crate::raft::EqualSizes;
 use crate::raft::log_terms::LogTerms;
 use crate::raft::message::{Config, EntryId, Envelope, HardState};
 use crate::raft::node::Recovered;
-use crate::raft::{EqualSizes, Settings};
 
 /// Does the node's disk work, on a disk without latency.
 fn settle(node: &mut Node) {
@@ -223,7 +223,7 @@ fn a_large_entry_that_finds_no_space_is_resent_ever_more_rarely() {
             node.tick(1);
         }
         let pauses: Vec<u32> = sent_at.windows(2).map(|pair| pair[1] - pair[0]).collect();
-        assert_eq!(pauses, [3, 3, 6, 12, 24, 48, 96, 120, 120], "entry {index}");
+        assert_eq!(pauses, [1, 1, 2, 4, 8, 16, 32, 64, 120, 120, 120], "entry {index}");
     }
 }
 
@@ -240,4 +240,36 @@ fn a_new_leader_sends_missing_entries_at_once_if_an_acknowledgement_precedes_the
     receive(&mut node, 2, Message::Appended { matched: 1, round: 0 });
     receive(&mut node, 2, Message::AppendRejected { prev_index: 2, hint: EntryId { term: 1, index: 1 }, round: 0 });
     assert_eq!(appends(&mut node), [2], "the missing entry and the no-op");
+}
+
+/// Node 2 takes at most `capacity` of the entries that are sent to it now. Returns how many were sent.
+fn take_at_most(node: &mut Node, matched: &mut u64, capacity: u64) -> u64 {
+    node.tick(Settings::few_ticks().heartbeat_ticks);
+    let sent: u64 = appends(node).iter().sum();
+    *matched += sent.min(capacity);
+    receive(node, 2, Message::Appended { matched: *matched, round: 0 });
+    if sent > capacity {
+        let hint = EntryId { term: 1, index: *matched };
+        receive(node, 2, Message::AppendRejected { prev_index: *matched + 1, hint, round: 0 });
+    }
+    sent
+}
+
+#[test]
+fn a_follower_with_small_segments_is_sent_little_in_vain() {
+    let window = 160;
+    for capacity in (10..window).step_by(10) {
+        let mut node = leader(10, window);
+        let mut matched = 1;
+        receive(&mut node, 2, Message::Appended { matched, round: 0 });
+        node.propose(100_000).expect("it leads");
+        sync_log(&mut node);
+        let rounds = 100;
+        let sent: u64 = (0..rounds).map(|_| take_at_most(&mut node, &mut matched, capacity)).sum();
+        assert!(sent < 2 * matched, "with a capacity of {capacity}, it took {matched} of {sent} entries");
+        assert!(2 * matched > rounds * capacity, "with a capacity of {capacity}, it took only {matched} entries");
+
+        let last_sent = (0..rounds).map(|_| take_at_most(&mut node, &mut matched, u64::MAX)).last();
+        assert_eq!(last_sent, Some(window), "the window grows again");
+    }
 }
