@@ -198,14 +198,36 @@ fn a_user_learns_only_of_its_keys_and_flushes_when_it_changes() {
 }
 
 #[test]
-fn redis_py_learns_of_its_own_write_before_the_reply() {
+fn a_client_learns_of_its_own_write_before_the_reply() {
     let cluster = Cluster::for_redis(2, &[]);
-    for node in &cluster.nodes {
-        for write in ["SET a 1", "GET b; INCR a", "EVAL return 1 a", "FLUSHALL"] {
+    let writes = ["SET a 1", "GET b; INCR a", "MULTI; MSET b 1 a 2; EXEC", "DEL a", "FLUSHALL"];
+    let cases = ["rueidis", "redis-py"].into_iter().flat_map(|library| writes.map(|write| (library, write)));
+    for (library, write) in cases.chain([("redis-py", "EVAL return 1 a")]) {
+        for node in &cluster.nodes {
             let mut client = CachingClient::new(node.redis(), "");
-            client.run("CLIENT SETINFO LIB-NAME redis-py; GET a");
+            client.run(&format!("CLIENT SETINFO LIB-NAME {library}; GET a"));
             client.run(write);
-            assert!(client.is_flushed || client.invalidated.contains("a"), "{write}");
+            assert!(client.is_flushed || client.invalidated.contains("a"), "{library}: {write}");
+        }
+    }
+}
+
+#[test]
+fn a_failed_attempt_at_a_lock_does_not_wake_its_client() {
+    let cluster = Cluster::for_redis(2, &[]);
+    let mut holder = cluster.nodes[0].redis();
+    assert_eq!(holder.run("SET lock held"), Reply::ok());
+    for node in &cluster.nodes {
+        for attempt in ["SET lock mine nx GET PX 1000", "SETNX lock mine", "EVAL return 1 lock"] {
+            let found = wait_for("a run without a flush", TIMEOUT, || {
+                catch_up(node);
+                let mut client = CachingClient::new(node.redis(), "");
+                client.run("MGET lock z");
+                client.run(attempt);
+                holder.run("SET z last");
+                client.wait_for("z")
+            });
+            assert_eq!(found, "z", "{attempt}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! CLIENT TRACKING: which requests of a connection fill its cache. `src/service/tracking/` finds the changes.
 //!
-//! A connection of redis-py learns of its own writes before their replies, unless it uses `BCAST`, `REDIRECT` or
-//! `NOLOOP`.
+//! A connection learns of its own writes before their replies, unless it uses `BCAST`, `REDIRECT` or `NOLOOP`. Writes
+//! that may be attempts at a lock are an exception.
 
 mod options;
 mod recipient;
@@ -10,6 +10,7 @@ use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::protocol::Context;
 use crate::dispatch::request::Action;
 use crate::keyspace::args::SYNTAX;
+use crate::keyspace::command::Call;
 use crate::keyspace::command::flags::{READ, SCRIPT, WRITE};
 use crate::protocols::resp::command_table::Description;
 use crate::protocols::resp::node::ClientRecord;
@@ -42,6 +43,11 @@ pub(super) struct Tracking {
 
 fn applied(context: &Context<'_>) -> u64 {
     context.values.map_or(0, |values| values.store.applied())
+}
+
+fn may_try_lock(call: &Call<'_>) -> bool {
+    let has_nx_option = (2..call.args.len()).any(|at| call.args.is(at, "NX"));
+    call.command.has(SCRIPT) || call.command.name.ends_with("nx") || has_nx_option
 }
 
 impl Tracking {
@@ -122,13 +128,18 @@ impl Tracking {
         }
     }
 
-    /// Announces the keys that a request may change before its reply, so that the client reads its own writes. This is
-    /// not for libraries that wait for invalidations: a failed attempt at a lock would wake them at once.
-    pub(super) fn announce_writes(&self, action: &Action<'_>) {
+    /// Announces the keys that a request may change before its reply, so that the client reads its own writes.
+    ///
+    /// A library that `may_await_invalidations` learns of its attempts at locks only if they succeed. Otherwise each
+    /// failed attempt would wake it at once.
+    pub(super) fn announce_writes(&self, action: &Action<'_>, may_await_invalidations: bool) {
         if self.omits_own_writes || self.redirect_id() > 0 || self.selection == Selection::Prefixes {
             return;
         }
         for call in action.calls().filter(|call| call.command.has(WRITE)) {
+            if may_await_invalidations && may_try_lock(call) {
+                continue;
+            }
             if matches!(call.command.name, "flushall" | "flushdb") {
                 self.cache.flush();
             }
