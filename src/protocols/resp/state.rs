@@ -367,12 +367,13 @@ impl RespState {
     /// Tracks the command that was decoded last.
     pub(super) fn track(&mut self, action: &Action<'_>, context: &Context<'_>) {
         let Some(tracking) = &mut self.tracking else { return };
+        let action = match &self.local {
+            Some(LocalCommand::Select(request, _)) => &request.action,
+            _ => action,
+        };
         let may_await_invalidations = !self.remote.is_redis_py;
         tracking.announce_writes(action, may_await_invalidations);
-        match &self.local {
-            Some(LocalCommand::Select(request, _)) => tracking.note(&request.action, context),
-            _ => tracking.note(action, context),
-        }
+        tracking.note(action, context);
         if self.transaction.queue.is_none() && self.last_command != "client" {
             tracking.end_exception();
         }

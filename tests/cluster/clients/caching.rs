@@ -59,7 +59,7 @@ fn each_mode_announces_exactly_its_keys() {
     let cases = [
         ("", "MGET a z; SET b 1; HGETALL h; EVAL return 1 c", "MSET a 1 b 1 c 1 d 1; HSET h f v", "a c h z"),
         ("", "GET z; MULTI; SELECT 3; GET a; EXEC; MULTI; GET b; DISCARD", "SELECT 3; MSET a 1 b 1", "a z"),
-        ("", "MGET a z; SET a own", "PING", "a z"),
+        ("", "MGET a z; SET a own NX", "PING", "a z"),
         ("OPTIN", "GET a; CLIENT CACHING YES; MULTI; PTTL b; GET z; EXEC; GET c", "MSET a 1 b 1 c 1", "b z"),
         ("OPTOUT", "GET a; CLIENT CACHING NO; GET b; GET z", "MSET a 1 b 1", "a z"),
         ("BCAST PREFIX a PREFIX z", "GET b", "MSET a1 1 a2 1 b 1", "a1 a2 z"),
@@ -200,7 +200,7 @@ fn a_user_learns_only_of_its_keys_and_flushes_when_it_changes() {
 #[test]
 fn a_client_learns_of_its_own_write_before_the_reply() {
     let cluster = Cluster::for_redis(2, &[]);
-    let writes = ["SET a 1", "GET b; INCR a", "MULTI; MSET b 1 a 2; EXEC", "DEL a", "FLUSHALL"];
+    let writes = ["SET a 1", "GET b; INCR a", "MULTI; SELECT 3; MSET b 1 a 2; EXEC", "DEL a", "FLUSHALL"];
     let cases = ["rueidis", "redis-py"].into_iter().flat_map(|library| writes.map(|write| (library, write)));
     for (library, write) in cases.chain([("redis-py", "EVAL return 1 a")]) {
         for node in &cluster.nodes {
@@ -209,6 +209,21 @@ fn a_client_learns_of_its_own_write_before_the_reply() {
             client.run(write);
             assert!(client.is_flushed || client.invalidated.contains("a"), "{library}: {write}");
         }
+    }
+}
+
+#[test]
+fn a_read_that_is_pipelined_before_an_own_write_is_invalidated_after_its_reply() {
+    let cluster = Cluster::for_redis(2, &[]);
+    for node in &cluster.nodes {
+        wait_for("a run without a flush", TIMEOUT, || {
+            let mut client = CachingClient::new(node.redis(), "");
+            client.redis.send(&["GET a", "INCR a"]).expect("the connection is open");
+            while client.receive().is_none() {}
+            client.invalidated.clear();
+            while client.receive().is_none() {}
+            client.wait_for("a")
+        });
     }
 }
 

@@ -1,7 +1,8 @@
 //! CLIENT TRACKING: which requests of a connection fill its cache. `src/service/tracking/` finds the changes.
 //!
 //! A connection learns of its own writes before their replies, unless it uses `BCAST`, `REDIRECT` or `NOLOOP`. Writes
-//! that may be attempts at a lock are an exception.
+//! that may be attempts at a lock are an exception. If the reply to a read of the key is still due, a second
+//! invalidation follows that reply.
 
 mod options;
 mod recipient;
@@ -92,7 +93,7 @@ impl Tracking {
             options.prefixes.insert(KeyName::default());
         }
         let added: Vec<_> = options.prefixes.difference(&self.prefixes).cloned().collect();
-        // No invalidation precedes the reply, or that to an earlier HELLO.
+        // No invalidation for another client's write precedes the reply, or that to an earlier HELLO.
         self.hold();
         self.cache.add_prefixes(&added, applied(context))?;
         self.cache.set_owner(Arc::clone(&recipient) as _);
