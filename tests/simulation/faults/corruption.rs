@@ -315,12 +315,16 @@ mod tests {
     /// Healing starts node 0, and then kills its only witness, which has not stored the evidence yet.
     #[test]
     fn an_old_copy_stays_down_if_healing_kills_its_only_witness() {
+        let time = 2_500 * MILLISECOND;
         let faults = vec![
-            (513_693, Fault::Copy { node: 0 }),
-            (756_952, Fault::Shutdown { node: 1, down: 65_408 }),
-            (958_188, Fault::Restore { node: 0, down: 1_169_160 }),
+            (SECOND, Fault::Transfer { node: 1 }),
+            (time - 200 * MILLISECOND, Fault::Copy { node: 0 }),
+            // The leader would store the evidence if it saw the link close.
+            (time - 20 * MILLISECOND, Fault::Partition { mask: 1, time: SECOND }),
+            (time - 10 * MILLISECOND, Fault::Restore { node: 0, down: SECOND }),
+            (time - 1, Fault::Shutdown { node: 1, down: SECOND }),
         ];
-        let report = run_or_panic(&Plan { faults, ..Plan::with_scarce_space(701_495) });
+        let report = run_or_panic(&Plan { time, healed: Healed::All, faults, ..Plan::of_three_nodes() });
         assert_eq!((report.counts.rolled_back, report.counts.without_witness), (2, 1), "{report:?}");
     }
 
