@@ -280,10 +280,20 @@ fn a_full_disk_reclaims_the_space_of_deleted_values_while_they_are_watched() {
             disk.fill_if_simulated();
         }
     }
-    let (full, mut client) = (node.segments(), cluster.client(TIMEOUT));
+    // Merges may already have moved the values from segments into data files.
+    let files = std::fs::read_dir(&node.data).expect("the data directory is readable").flatten();
+    let full: Vec<_> = files.filter_map(|file| Some((file.path(), file.metadata().ok()?.len()))).collect();
+    let holds_values = |path: &std::path::Path| path.extension().is_some_and(|kind| kind == "log" || kind == "data");
+    let mut client = cluster.client(TIMEOUT);
     (0..=count).for_each(|key| _ = client.delete(&[key]).expect("a full disk takes deletes"));
     wait_for("the files are removed", TIMEOUT, || {
-        (full.iter().filter(|segment| !segment.exists()).count() >= 3).then_some(())
+        // The node shortens its log only while space is scarce.
+        if client.set(b"filler", &value).is_ok() {
+            client.delete(b"filler").expect("a full disk takes deletes");
+        }
+        let removed = full.iter().filter(|(path, _)| holds_values(path) && !path.exists());
+        let removed_bytes: u64 = removed.map(|(_, bytes)| bytes).sum();
+        (removed_bytes >= u64::from(count) * value.len() as u64 / 2).then_some(())
     });
     disk.free_if_simulated();
     let last = client.set(b"again", &value).expect("there is space again");
