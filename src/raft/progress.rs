@@ -211,7 +211,7 @@ impl FollowerProgress {
     /// A follower takes only as much at once as its prepared segments hold. If most of each window were sent in vain, a
     /// follower with small segments would never catch up with a fast writer.
     pub(super) fn narrow_window(&mut self, window: u64, append_bytes: u64) {
-        self.narrowed_window = (window.min(self.narrowed_window) / 2).max(append_bytes);
+        self.narrowed_window = (window.min(self.narrowed_window) / 2).max(append_bytes).max(1);
     }
 
     /// Goes back to probing from `next`. The first probe is sent after `pause` ticks.

@@ -256,6 +256,20 @@ fn take_at_most(node: &mut Node, matched: &mut u64, capacity: u64) -> u64 {
 }
 
 #[test]
+fn a_window_never_closes() {
+    let mut node = leader(0, 16);
+    let mut matched = 1;
+    receive(&mut node, 2, Message::Appended { matched, round: 0 });
+    node.propose(1_000).expect("it leads");
+    sync_log(&mut node);
+    for _ in 0..100 {
+        take_at_most(&mut node, &mut matched, 0);
+        take_at_most(&mut node, &mut matched, 1);
+    }
+    assert!(matched > 50, "the follower stalls at {matched}");
+}
+
+#[test]
 fn a_follower_with_small_segments_is_sent_little_in_vain() {
     let window = 160;
     for capacity in (10..window).step_by(10) {
