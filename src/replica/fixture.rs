@@ -26,6 +26,8 @@ pub(super) struct Fixture {
     pub(super) snapshots: SnapshotMaker,
     /// The preparer does not respond.
     pub(super) preparer_hangs: bool,
+    /// The merger neither merges nor removes files.
+    pub(super) merger_hangs: bool,
 }
 
 impl Fixture {
@@ -68,7 +70,14 @@ impl Fixture {
         }
         let node = Node::new(opened.admission.number, settings, 1, recovered);
         let replica = Replica::new(node, opened.log, opened.applier, limits);
-        Fixture { disk, replica, workers: opened.workers, snapshots: opened.snapshots, preparer_hangs: false }
+        Fixture {
+            disk,
+            replica,
+            workers: opened.workers,
+            snapshots: opened.snapshots,
+            preparer_hangs: false,
+            merger_hangs: false,
+        }
     }
 
     /// Runs a job of the log writer.
@@ -104,6 +113,9 @@ impl Fixture {
         if let Some(job) = actions.hint.take() {
             let hinted = self.workers.hinter.make(&job).map(Job::Hint);
             self.deliver(hinted, |_| Event::NotHinted { retry: true });
+        }
+        if self.merger_hangs {
+            return actions;
         }
         if let Some(job) = actions.merge.take() {
             let merged = self.workers.merger.merge(&job, &mut |_| {}).map(Job::Merge);

@@ -31,6 +31,8 @@ const AWAITS_ROOM: &str = "the disk is nearly full, and writes wait until merges
 const STALLED_TICKS: u32 = 1_000;
 /// Entries are tested from so many segments before the first limit on, because files take their space in steps.
 const EARLY_SEGMENTS: i64 = 4;
+/// A voter's disk is larger than the leader's if it leaves so many times the space for garbage.
+const LARGER_SLACK_FACTOR: i64 = 2;
 
 type Voters = SmallVec<[VoterRoom; 5]>;
 
@@ -202,14 +204,22 @@ impl<C: Clone> Replica<C> {
         Err(refusal.counted(|all| &all.busy_room))
     }
 
-    /// Whether this leader's own cleaning holds up writes for which the other voters have ample space.
+    /// Whether this leader's own disk holds up writes for which the other voters have ample space.
+    ///
+    /// Among similar disks, the leader's cleaning gets as long as a disk that does not respond. A former leader without
+    /// room falls behind, so a handover for a merge that is only late would cost a snapshot.
     pub(super) fn is_bottleneck(&self) -> bool {
-        let is_ample =
-            |voter| voter != self.node.id() && self.takes_entries(voter) && self.room_of(voter).distance() > 0;
-        self.account.pressure > Pressure::None
-            && self.node.is_leader()
-            && self.space_report().is_some_and(|report| report.room < report.exit)
-            && quorum::reached(&self.node.config().voters, is_ample)
+        if self.account.pressure == Pressure::None || !self.node.is_leader() {
+            return false;
+        }
+        let Some(own) = self.space_report().filter(|report| report.room < report.exit) else { return false };
+        let has_lasted = self.now - self.account.pressure_since >= self.limits.disk_stall_ms;
+        let is_ample = |voter| {
+            let peer = self.room_of(voter);
+            let is_larger = peer.report.slack - peer.report.exit > LARGER_SLACK_FACTOR * (own.slack - own.exit);
+            voter != self.node.id() && self.takes_entries(voter) && peer.distance() > 0 && (is_larger || has_lasted)
+        };
+        quorum::reached(&self.node.config().voters, is_ample)
     }
 
     /// Whether the cluster refuses producers, and this node would admit them after its cleaning.

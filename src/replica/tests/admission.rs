@@ -7,8 +7,11 @@ use crate::replica::admission::AdmissionState;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::replica::event::{ClientBatch, Event, Incoming, MembershipRequest, Request};
 use crate::replica::fixture::{Fixture, batch};
+use crate::replica::headroom::DiskSpace;
 use crate::replica::outcome::{Cause, Outcome, Reply};
 use crate::replica::permissions::Permissions;
+use crate::replica::resources::PeerDisk;
+use crate::replica::room::SpaceReport;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, bind_index, bind_term, encode_operations};
@@ -91,7 +94,7 @@ impl TestLeader {
                 }
                 Message::Heartbeat { round, .. } => Message::HeartbeatReply {
                     round,
-                    verified: 0,
+                    verified: if self.followers_lag { 0 } else { self.node.replica.node().commit() },
                     able: !self.followers_full && !self.followers_stall,
                     short: self.followers_full || (self.second_full && to == SECOND),
                 },
@@ -492,6 +495,43 @@ fn quiescing_ends_after_600_ms_however_often_the_command_is_repeated() {
     assert_eq!(leader.successors, [SECOND]);
     leader.lose_election();
     assert_eq!(leader.replica().take_handover(), None, "a request was still in flight");
+}
+
+/// Overwrites one key while the leader's merger hangs, until the leader has no room. The followers have no garbage.
+fn leader_without_room(disk_bytes: u64, followers_disk_bytes: u64) -> TestLeader {
+    let mut leader = TestLeader::new(3, Limits::default());
+    leader.node.disk.set_size(Some(disk_bytes));
+    leader.node.merger_hangs = true;
+    let disk = DiskSpace { free: followers_disk_bytes, size: followers_disk_bytes };
+    for slot in 0..10_000 {
+        let applied = leader.replica().applier.applied();
+        let report = Some(SpaceReport::by_free_space(disk, applied));
+        let peers = [SECOND, NodeId(3)].map(|node| PeerDisk { node, disk, applied, file_bytes: 0, report });
+        leader.replica().surroundings.peers_disks = peers.into();
+        leader.node.measure_disk();
+        if leader.replica().space_report().is_some_and(|report| report.is_starved()) {
+            return leader;
+        }
+        leader.send(writes(slot, &[record(&[Operation::Set { key: b"key", value: &[7; 20_000] }])]));
+        leader.pass(2);
+    }
+    panic!("the garbage does not fill the disk");
+}
+
+#[test]
+fn among_equal_disks_a_leader_without_room_hands_over_only_if_its_merger_stalls() {
+    let mut leader = leader_without_room(24 << 20, 24 << 20);
+    leader.pass(Limits::default().disk_stall_ms - 100);
+    assert_eq!(leader.successors, []);
+    leader.pass(200);
+    assert!(!leader.successors.is_empty());
+}
+
+#[test]
+fn a_leader_without_room_hands_over_at_once_to_a_larger_disk() {
+    let mut leader = leader_without_room(24 << 20, 64 << 20);
+    leader.pass(100);
+    assert!(!leader.successors.is_empty());
 }
 
 #[test]

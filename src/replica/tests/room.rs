@@ -31,7 +31,7 @@ fn remove(keys: &[[u8; 8]]) -> Vec<u8> {
 }
 
 impl Alone {
-    fn measure_disk(&mut self) {
+    pub(super) fn measure_disk(&mut self) {
         let (free, size) = self.disk.free_bytes_and_size();
         let mut surroundings = self.replica.surroundings.clone();
         surroundings.measure_own_disk(DiskSpace { free, size }, self.replica.log.reserve.while_steady(|held| held));
