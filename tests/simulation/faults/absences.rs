@@ -4,8 +4,8 @@
 use apexkv::peers::snapshot_room::NoRoom;
 
 use crate::simulation::faults::scarce::consume_all;
-use crate::simulation::plan::{MILLISECOND, SECOND, ScarcityPlan};
-use crate::simulation::runs::{agree, wait_for};
+use crate::simulation::plan::{MILLISECOND, SECOND, ScarcityPlan, Time};
+use crate::simulation::runs::{STEP, agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
 
@@ -13,6 +13,8 @@ use crate::simulation::world::backlog::BacklogMode;
 const DISK_SEGMENTS: u64 = 64;
 /// The mean size of the producer's records.
 const RECORD_BYTES: u64 = 4_050;
+/// A leader waits so long before it gives up log to shrink a snapshot that only garbage makes too large.
+const RELEASE_DELAY: Time = 60 * SECOND;
 
 /// The circumstances under which the absent nodes return.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,7 +63,7 @@ pub(crate) fn endure_absence(world: &mut World) {
     if matches!(kind, UnderWrites | UnderEviction) {
         expect_write(world, writes);
     }
-    wait_for(world, "does not refill its nodes", |world| {
+    wait_for_refill(world, "does not refill its nodes", |world| {
         agree(world, 0) && world.processes(0).all(|process| process.replica().position().damage.is_none())
     });
     expect_write(world, writes);
@@ -128,7 +130,7 @@ fn return_as_needed(world: &mut World, absent: &[usize], dying: &[usize], writes
     await_write(world, writes);
     // Once one node is back, these writes would outrun the slow snapshot of the next.
     world.backlog.mode = BacklogMode::Mixed;
-    wait_for(world, "does not refill its nodes beside a dead voter", |world| agree(world, mask_of(dying)));
+    wait_for_refill(world, "does not refill its nodes beside a dead voter", |world| agree(world, mask_of(dying)));
     world.plan.chunk_pause = usual_pause;
 }
 
@@ -204,10 +206,22 @@ fn await_write(world: &mut World, writes: BacklogMode) {
 fn expect_write(world: &mut World, writes: BacklogMode) {
     await_write(world, writes);
     let commit = world.oracle.commit();
-    wait_for(world, "leaves a node behind under writes", |world| {
+    wait_for_refill(world, "leaves a node behind under writes", |world| {
         world.processes(0).filter(|process| process.store.applied() >= commit).count() == world.plan.nodes
     });
     world.backlog.mode = BacklogMode::Mixed;
+}
+
+/// Like [`wait_for`], but the timeout begins again after the leader's delay if a node finds its snapshot too large.
+fn wait_for_refill(world: &mut World, failure: &str, done: impl Fn(&World) -> bool) {
+    let is_too_large =
+        |world: &World| (0..world.plan.nodes).any(|node| matches!(no_room(world, node), Some(NoRoom::DiskTooSmall(_))));
+    wait_for(world, failure, |world| done(world) || is_too_large(world));
+    let release_at = world.now + RELEASE_DELAY;
+    while !done(world) && is_too_large(world) && world.now < release_at {
+        world.run_until(world.now + STEP);
+    }
+    wait_for(world, failure, done);
 }
 
 fn no_room(world: &World, node: usize) -> Option<&NoRoom> {
