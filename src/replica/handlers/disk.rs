@@ -99,6 +99,8 @@ impl<C: Clone> Replica<C> {
         // A follower without space for one large value cannot accept the entries after it either. The leader must know
         // that.
         let refuses = !self.node.is_leader() && self.preparing.reason(self.now).is_some();
-        self.node.set_short(self.preparing.is_disk_full() || refuses || self.is_bottleneck());
+        let successors = self.successors_with_room();
+        self.node.set_short(self.preparing.is_disk_full() || refuses || !successors.is_empty());
+        self.node.set_preferred_successors(successors);
     }
 }

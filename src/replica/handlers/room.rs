@@ -204,22 +204,25 @@ impl<C: Clone> Replica<C> {
         Err(refusal.counted(|all| &all.busy_room))
     }
 
-    /// Whether this leader's own disk holds up writes for which the other voters have ample space.
+    /// If this leader's own disk holds up writes for which a majority has ample space, returns that majority. Any other
+    /// successor might have to hand over again.
     ///
     /// Among similar disks, the leader's cleaning gets as long as a disk that does not respond. A former leader without
     /// room falls behind, so a handover for a merge that is only late would cost a snapshot.
-    pub(super) fn is_bottleneck(&self) -> bool {
+    pub(super) fn successors_with_room(&self) -> Vec<NodeId> {
         if self.account.pressure == Pressure::None || !self.node.is_leader() {
-            return false;
+            return Vec::new();
         }
-        let Some(own) = self.space_report().filter(|report| report.room < report.exit) else { return false };
+        let Some(own) = self.space_report().filter(|report| report.room < report.exit) else { return Vec::new() };
         let has_lasted = self.now - self.account.pressure_since >= self.limits.disk_stall_ms;
         let is_ample = |voter| {
             let peer = self.room_of(voter);
             let is_larger = peer.report.slack - peer.report.exit > LARGER_SLACK_FACTOR * (own.slack - own.exit);
             voter != self.node.id() && self.takes_entries(voter) && peer.distance() > 0 && (is_larger || has_lasted)
         };
-        quorum::reached(&self.node.config().voters, is_ample)
+        let voters = &self.node.config().voters;
+        let ample: Vec<NodeId> = voters.iter().copied().filter(|voter| is_ample(*voter)).collect();
+        if ample.len() >= quorum::majority(voters.len()) { ample } else { Vec::new() }
     }
 
     /// Whether the cluster refuses producers, and this node would admit them after its cleaning.

@@ -498,16 +498,18 @@ fn quiescing_ends_after_600_ms_however_often_the_command_is_repeated() {
 }
 
 /// Overwrites one key while the leader's merger hangs, until the leader has no room. The followers have no garbage.
-fn leader_without_room(disk_bytes: u64, followers_disk_bytes: u64) -> TestLeader {
-    let mut leader = TestLeader::new(3, Limits::default());
+fn leader_without_room(disk_bytes: u64, followers_disk_bytes: &[u64]) -> TestLeader {
+    let mut leader = TestLeader::new(1 + followers_disk_bytes.len() as u32, Limits::default());
     leader.node.disk.set_size(Some(disk_bytes));
     leader.node.merger_hangs = true;
-    let disk = DiskSpace { free: followers_disk_bytes, size: followers_disk_bytes };
     for slot in 0..10_000 {
         let applied = leader.replica().applier.applied();
-        let report = Some(SpaceReport::by_free_space(disk, applied));
-        let peers = [SECOND, NodeId(3)].map(|node| PeerDisk { node, disk, applied, file_bytes: 0, report });
-        leader.replica().surroundings.peers_disks = peers.into();
+        let peers = followers_disk_bytes.iter().zip(2..).map(|(&size, id)| {
+            let disk = DiskSpace { free: size, size };
+            let report = Some(SpaceReport::by_free_space(disk, applied));
+            PeerDisk { node: NodeId(id), disk, applied, file_bytes: 0, report }
+        });
+        leader.replica().surroundings.peers_disks = peers.collect();
         leader.node.measure_disk();
         if leader.replica().space_report().is_some_and(|report| report.is_starved()) {
             return leader;
@@ -520,7 +522,7 @@ fn leader_without_room(disk_bytes: u64, followers_disk_bytes: u64) -> TestLeader
 
 #[test]
 fn among_equal_disks_a_leader_without_room_hands_over_only_if_its_merger_stalls() {
-    let mut leader = leader_without_room(24 << 20, 24 << 20);
+    let mut leader = leader_without_room(24 << 20, &[24 << 20; 2]);
     leader.pass(Limits::default().disk_stall_ms - 100);
     assert_eq!(leader.successors, []);
     leader.pass(200);
@@ -529,9 +531,21 @@ fn among_equal_disks_a_leader_without_room_hands_over_only_if_its_merger_stalls(
 
 #[test]
 fn a_leader_without_room_hands_over_at_once_to_a_larger_disk() {
-    let mut leader = leader_without_room(24 << 20, 64 << 20);
+    let mut leader = leader_without_room(24 << 20, &[64 << 20; 2]);
     leader.pass(100);
     assert!(!leader.successors.is_empty());
+}
+
+/// Two small voters would otherwise pass the leadership back and forth.
+#[test]
+fn a_leader_without_room_passes_over_a_follower_without_room() {
+    for small in 2..=5 {
+        let followers = [2, 3, 4, 5].map(|id| if id == small { 1 << 10 } else { 64 << 20 });
+        let mut leader = leader_without_room(24 << 20, &followers);
+        leader.pass(100);
+        assert!(!leader.successors.is_empty());
+        assert!(!leader.successors.contains(&NodeId(small)), "node {small} has no room");
+    }
 }
 
 #[test]
