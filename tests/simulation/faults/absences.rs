@@ -5,7 +5,7 @@ use apexkv::peers::snapshot_room::NoRoom;
 
 use crate::simulation::faults::scarce::consume_all;
 use crate::simulation::plan::{MILLISECOND, SECOND, ScarcityPlan, Time};
-use crate::simulation::runs::{STEP, agree, wait_for};
+use crate::simulation::runs::{STEP, agree, wait_for, wait_since};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
 
@@ -212,16 +212,16 @@ fn expect_write(world: &mut World, writes: BacklogMode) {
     world.backlog.mode = BacklogMode::Mixed;
 }
 
-/// Like [`wait_for`], but the timeout begins again after the leader's delay if a node finds its snapshot too large.
+/// Like [`wait_for`], but the timeout is paused, for up to the leader's delay, while a node finds its snapshot too large.
 fn wait_for_refill(world: &mut World, failure: &str, done: impl Fn(&World) -> bool) {
     let is_too_large =
         |world: &World| (0..world.plan.nodes).any(|node| matches!(no_room(world, node), Some(NoRoom::DiskTooSmall(_))));
-    wait_for(world, failure, |world| done(world) || is_too_large(world));
+    let waited = wait_for(world, failure, |world| done(world) || is_too_large(world));
     let release_at = world.now + RELEASE_DELAY;
     while !done(world) && is_too_large(world) && world.now < release_at {
         world.run_until(world.now + STEP);
     }
-    wait_for(world, failure, done);
+    wait_since(world, world.now - waited, failure, done);
 }
 
 fn no_room(world: &World, node: usize) -> Option<&NoRoom> {
