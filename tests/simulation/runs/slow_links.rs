@@ -1,5 +1,7 @@
 //! Schedules with long round trips and the default timeouts. They count the terms until a leader serves.
 
+use std::collections::BTreeSet;
+
 use apexkv::raft::Settings;
 
 use crate::simulation::plan::{Death, Fault, MILLISECOND, Plan, Release, SECOND, Time};
@@ -31,12 +33,15 @@ pub(super) fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan
 pub(super) struct Election {
     pub(super) leader: usize,
     pub(super) term: u64,
+    /// The terms since the last one that committed. A commit ends the backoff, even if its leader does not last.
+    attempts: u64,
     pub(super) took: Time,
 }
 
 /// Runs until a leader serves in a term after `old_term`, and checks that this leader lasts.
 pub(super) fn elect(world: &mut World, old_term: u64) -> Election {
     let began = world.now;
+    let mut committed_terms = BTreeSet::new();
     let leader = loop {
         let mut processes = world.members.iter().map(|member| member.process.as_ref());
         if let Some(leader) =
@@ -45,10 +50,14 @@ pub(super) fn elect(world: &mut World, old_term: u64) -> Election {
         {
             break leader;
         }
+        let cores = world.processes(0).map(|process| process.replica().node());
+        committed_terms.extend(cores.filter_map(|core| core.outline().term_of(core.commit())));
         assert!(world.now < began + 60 * SECOND, "no leader serves after {} elections", world.counts.elections);
         world.run_until(world.now + 5 * MILLISECOND);
     };
-    let election = Election { leader, term: core(world, leader).term(), took: world.now - began };
+    let term = core(world, leader).term();
+    let backoff_began = committed_terms.range(old_term..term).last().copied().unwrap_or(old_term);
+    let election = Election { leader, term, attempts: term - backoff_began, took: world.now - began };
     world.run_until(world.now + 8 * SECOND);
     assert!(core(world, leader).is_leader() && core(world, leader).term() == election.term, "the leader lasts");
     election
@@ -88,14 +97,16 @@ fn fail_over_in_few_terms(seed: u64) {
     }
 }
 
+/// Each of the three nodes may fail three times before its timeout exceeds the longest round trip.
 fn elect_by_backoff_alone(seed: u64) {
     for round_trip_ms in [200, 500, 1_000] {
         let mut world = World::new(distant_nodes(seed, 3, round_trip_ms));
         world.network.is_unmeasured = true;
         let first = elect(&mut world, 0);
-        assert!(first.term <= 10, "{first:?} with round trips of {round_trip_ms} ms");
+        assert!(first.attempts <= 10, "{first:?} with round trips of {round_trip_ms} ms");
         world.die(first.leader, Death::Kill, None);
-        assert!(elect(&mut world, first.term).term <= first.term + 10);
+        let second = elect(&mut world, first.term);
+        assert!(second.attempts <= 10, "{second:?} with round trips of {round_trip_ms} ms");
     }
 }
 
