@@ -172,8 +172,11 @@ impl<C: Clone> Replica<C> {
         let overdraft = (segment / 2).max(SHORT_SEGMENTS * signed(count.short_segment));
         // Each removal may end a segment early, whose header counts as weight until the small files are merged.
         let headers = signed(SMALL_FILES as u64 * FILE_HEADER_BYTES);
-        let holds_data = report.slack + report.tombstones + headers >= 0 && report.room > -overdraft;
-        (is_low && holds_data).then(|| ShortSegments {
+        let holds_data = report.slack + report.tombstones + headers >= 0;
+        // The output of a merge takes the floor only until the inputs are removed.
+        let has_floor =
+            || report.room + signed(self.log.dropped_bytes() + self.maintenance.discarding_bytes) > -overdraft;
+        (is_low && holds_data && has_floor()).then(|| ShortSegments {
             length: unsigned(report.room.min(report.slack) / ROOM_PER_SEGMENT).max(count.short_segment),
             length_max: unsigned(report.room) + unsigned(SHORT_SEGMENTS - 1) * count.short_segment,
         })

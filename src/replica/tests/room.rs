@@ -80,6 +80,31 @@ fn short_jobs_that_fill_the_disk_can_be_deleted_in_any_order() {
     assert!(alone.takes(push(0)));
 }
 
+/// Otherwise the disk would count as full, and spare segments would take the space of the next merge.
+#[test]
+fn a_disk_without_room_keeps_its_short_segments_while_merged_files_await_their_removal() {
+    let mut alone = on_a_small_disk();
+    let jobs = alone.fill_with_jobs();
+    let mut least_room = 0;
+    for keys in jobs.chunks(2_000).take(20) {
+        assert!(alone.takes(remove(keys)));
+        // Another program takes all room, but leaves the floor.
+        let room = alone.replica.space_report().expect("the disk is measured").room;
+        alone.disk.set_size(Some(DISK_BYTES - room.max(0) as u64));
+        for _ in 0..10 {
+            alone.measure_disk();
+            alone.pass(1);
+            alone.replica.count_room_if_near();
+            let report = alone.replica.space_report().expect("the disk is measured");
+            least_room = least_room.min(report.room);
+            let has_short_segments = alone.replica.log.demand.orders.lock().short_segments.is_some();
+            assert!(has_short_segments || report.slack < 0, "{report:?}");
+        }
+        alone.disk.set_size(Some(DISK_BYTES));
+    }
+    assert!(least_room < -(alone.replica.log.usual_bytes() as i64) / 2, "no merge has taken the floor: {least_room}");
+}
+
 /// Otherwise a follower could not store an entry that its leader has admitted, and all deletes would wait behind it.
 #[test]
 fn each_large_value_that_the_count_admits_gets_its_segment() {

@@ -26,8 +26,13 @@ impl Log {
                 counted.floor.max(merge_bytes(size, values.weight + counts.tombstone_weight(), values.largest));
         }
         counted.files += self.prepared.iter().chain(&self.spares).map(|segment| segment.length()).sum::<u64>();
-        counted.files += self.dropped.iter().map(|file| size_with_hint(&file.segment, &file.counts)).sum::<u64>();
+        counted.files += self.dropped_bytes();
         self.counted = counted;
+    }
+
+    /// The size of the files that merges have replaced, and that readers may still pin.
+    pub(crate) fn dropped_bytes(&self) -> u64 {
+        self.dropped.iter().map(|file| size_with_hint(&file.segment, &file.counts)).sum()
     }
 
     /// [`Footprint::files`], without a lock.
