@@ -17,7 +17,7 @@ pub(crate) const SYNTAX: &str = "syntax error";
 const KEYWORD_BYTES_MAX: usize = 16;
 
 /// Positions of arguments. Common requests need no allocation.
-pub(crate) type Spans = SmallVec<[Range<u32>; 6]>;
+pub(crate) type Spans = SmallVec<Range<u32>, 6>;
 
 /// The arguments of a request. Argument 0 is the command name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

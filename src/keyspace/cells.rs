@@ -77,11 +77,11 @@ impl Cell {
         self.state.is_changed || (self.is_expired && self.state.is_read)
     }
 
-    pub(crate) fn ops(&self, encoding: Encoding) -> SmallVec<[Op<'_>; 2]> {
+    pub(crate) fn ops(&self, encoding: Encoding) -> SmallVec<Op<'_>, 2> {
         self.ops_in(&self.state, encoding)
     }
 
-    fn ops_in<'a>(&'a self, state: &'a CellState, Encoding { is_typed, shrinks }: Encoding) -> SmallVec<[Op<'a>; 2]> {
+    fn ops_in<'a>(&'a self, state: &'a CellState, Encoding { is_typed, shrinks }: Encoding) -> SmallVec<Op<'a>, 2> {
         let key = &*self.key;
         let version = self.version;
         let mut ops = SmallVec::new();
@@ -289,7 +289,7 @@ impl Cells {
         earlier: Option<usize>,
     ) -> Result<(), usize> {
         let cells = || touched.iter().map(|(cell, _)| *cell).chain(earlier);
-        let mut groups: SmallVec<[usize; 4]> = cells().map(|cell| self.group(cell)).collect();
+        let mut groups: SmallVec<usize, 4> = cells().map(|cell| self.group(cell)).collect();
         groups.sort_unstable();
         groups.dedup();
         let before: usize = groups.iter().map(|group| self.all[*group].group_bytes).sum();

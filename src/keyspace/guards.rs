@@ -38,7 +38,7 @@ pub(crate) fn encode_guarded(
 ) -> Guards {
     let leases = leases(operations);
     let record = session.map(|session| (session, session_key(session.id), session.record(&[])));
-    let mut all = SmallVec::<[Operation<'_>; 4]>::new();
+    let mut all = SmallVec::<Operation<'_>, 4>::new();
     if let Some((session, key, value)) = &record {
         // The session comes first, so that a duplicate is reported as such even if the original has made another
         // condition false.
@@ -50,7 +50,7 @@ pub(crate) fn encode_guarded(
         ops.splice(..0, all.iter().copied().map(Op::from));
         encode_ops(out, &ops);
     } else {
-        all.extend_from_slice(operations);
+        all.extend_from_slice_copy(operations);
         encode_operations(out, &all);
     }
     Guards { has_session: session.is_some(), leases: leases.len() as u16 }

@@ -40,7 +40,7 @@ impl SessionWrite {
     }
 
     /// Returns the session's value after this write.
-    pub(crate) fn record(&self, result: &[u8]) -> SmallVec<[u8; 16]> {
+    pub(crate) fn record(&self, result: &[u8]) -> SmallVec<u8, 16> {
         self.request_id.to_le_bytes().iter().chain(result).copied().collect()
     }
 }

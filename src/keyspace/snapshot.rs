@@ -61,7 +61,7 @@ impl OpenHead {
 /// The collections that a command has opened.
 #[derive(Default)]
 struct Opened {
-    heads: SmallVec<[OpenHead; 1]>,
+    heads: SmallVec<OpenHead, 1>,
     /// The positions of all heads but the first. Most commands have no others, and so allocate no map.
     by_key: BTreeMap<Key, usize>,
     by_id: BTreeMap<u64, usize>,

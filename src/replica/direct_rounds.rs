@@ -25,11 +25,11 @@ pub(crate) struct RoundGrant {
     /// Numbers that the core never sends.
     pub(crate) rounds: Range<u64>,
     /// Voters that are a majority together with the leader, each with a commit index that it may be told.
-    pub(crate) followers: SmallVec<[(NodeId, u64); 2]>,
+    pub(crate) followers: SmallVec<(NodeId, u64), 2>,
 }
 
 /// The heartbeats that start a round. The caller must send them.
-pub(crate) type Heartbeats = SmallVec<[Envelope; 2]>;
+pub(crate) type Heartbeats = SmallVec<Envelope, 2>;
 
 /// The state that the replica shares with the threads of clients and peers.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ struct RoundState<C> {
     /// The number of the round in progress, or of the last one.
     round: u64,
     /// The followers that have not answered it.
-    awaited: SmallVec<[NodeId; 2]>,
+    awaited: SmallVec<NodeId, 2>,
     /// The reads that it confirms, and those that arrived after it started.
     reads: Vec<EarlyRead<C>>,
     later: Vec<EarlyRead<C>>,

@@ -76,7 +76,8 @@ pub(super) fn run(all: &[ArchivedSeries], format: OutputFormat, output: &mut Too
         if let Some((file, base)) = series.changes.first().zip(series.names.bases.first())
             && file.entries.end() < base
         {
-            let lost = describe(&[*file.entries.start()..=base - 1]);
+            let entries = *file.entries.start()..=base - 1;
+            let lost = describe(&[entries]);
             output.line(&format!("note      the base before the first changes is missing; that costs {lost}"))?;
         }
         for text in &damage {

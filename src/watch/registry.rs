@@ -111,7 +111,7 @@ impl Slots {
 struct Group {
     watches: usize,
     /// The watches that are not pending.
-    idle: SmallVec<[SlotId; 2]>,
+    idle: SmallVec<SlotId, 2>,
     /// No later revision, up to the notifier's position, has changed a key of the group.
     last_change: u64,
 }
@@ -237,7 +237,7 @@ impl Registry {
     /// applied index.
     pub(super) fn advance(&mut self, history: &History, applied: impl Fn() -> u64, max_changes: usize) -> Marks {
         let Registry { position, keys, prefixes, lengths, slots } = self;
-        let lengths: SmallVec<[usize; 8]> = lengths.keys().copied().collect();
+        let lengths: SmallVec<usize, 8> = lengths.keys().copied().collect();
         let mut marks = Marks::default();
         let mut reached = applied();
         let mut count = 0;

@@ -46,5 +46,5 @@ pub(crate) fn run(
 fn fetch(options: &ConnectionOptions, client: &mut Client) -> Result<BTreeMap<String, String>, CliError> {
     let words = call_leader(options, client, &[b"APEXKV", b"CONFIG", b"LIST"])?.strings().unwrap_or_default();
     let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
-    Ok(words.chunks_exact(2).map(|pair| (text(&pair[0]), text(&pair[1]))).collect())
+    Ok(words.as_chunks::<2>().0.iter().map(|[name, value]| (text(name), text(value))).collect())
 }

@@ -124,7 +124,8 @@ impl Lines {
         }
         self.position += self.bytes.len() as u64;
         if let Encoding::Utf16(low) = self.encoding {
-            let units = self.bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8);
+            let units =
+                self.bytes.as_chunks::<2>().0.iter().map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8);
             let text: Result<String, _> = char::decode_utf16(units).collect();
             self.bytes = text.map_err(|_| LineError::Encoding("it is not valid UTF-16"))?.into_bytes();
         }

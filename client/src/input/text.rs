@@ -18,7 +18,7 @@ pub(super) fn unquote(text: &str) -> &str {
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let utf16 = |bytes: &[u8], low: usize| {
         let units: Vec<u16> =
-            bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
+            bytes.as_chunks::<2>().0.iter().map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
         String::from_utf16(&units).map_err(|_| "it begins like UTF-16, but is not: save it as UTF-8".to_owned())
     };
     match bytes {

@@ -4,7 +4,7 @@
 //! other item. A last digit after the first is never 0, since nothing would fit between such a position and its prefix.
 
 use crate::commands::arguments::End;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 const TAG: u8 = b'l';
 /// The first digit of the first item, which leaves equal space at both ends.
@@ -16,25 +16,25 @@ const DIGITS_MAX: usize = 32;
 const STEPS_PER_GAP: u128 = 1 << 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Position(SmallVec<[u64; 2]>);
+pub(super) struct Position(SmallVec<u64, 2>);
 
 #[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
 impl Position {
     pub(super) fn first() -> Position {
-        Position(smallvec![MIDDLE])
+        Position(SmallVec::from([MIDDLE]))
     }
 
     pub(super) fn from_key(key: &[u8]) -> Position {
         Position(key[1..].as_chunks().0.iter().map(|digit| u64::from_be_bytes(*digit)).collect())
     }
 
-    pub(super) fn key(&self) -> SmallVec<[u8; 24]> {
+    pub(super) fn key(&self) -> SmallVec<u8, 24> {
         [TAG].into_iter().chain(self.0.iter().flat_map(|digit| digit.to_be_bytes())).collect()
     }
 
     /// Returns the position for a push, if this is the outermost item at that end. No list lives for 2^63 pushes.
     pub(super) fn beyond(&self, end: End) -> Position {
-        Position(smallvec![if end == End::First { self.0[0] - 1 } else { self.0[0] + 1 }])
+        Position(SmallVec::from([if end == End::First { self.0[0] - 1 } else { self.0[0] + 1 }]))
     }
 
     /// Returns a position between this one and the greater `next`, or `None` if it would be too long.

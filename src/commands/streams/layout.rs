@@ -45,6 +45,7 @@ fn id_bytes(id: StreamId) -> [u8; 16] {
     id.0.to_be_bytes()
 }
 
+#[expect(clippy::big_endian_bytes, reason = "ids sort as bytes")]
 fn take_id(bytes: &mut &[u8]) -> Result<StreamId, Stop> {
     take(bytes).map(u128::from_be_bytes).map(StreamId)
 }

@@ -19,7 +19,7 @@ impl<'a> Inline<'a> {
         })
     }
 
-    pub(super) fn pairs(self) -> SmallVec<[(&'a [u8], &'a [u8]); 32]> {
+    pub(super) fn pairs(self) -> SmallVec<(&'a [u8], &'a [u8]), 32> {
         self.iter().collect()
     }
 

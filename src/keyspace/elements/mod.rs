@@ -78,12 +78,12 @@ pub(crate) struct Elements<'a> {
 }
 
 /// A key that is built for a lookup. Most need no allocation.
-pub(crate) type ShortKey = SmallVec<[u8; 96]>;
+pub(crate) type ShortKey = SmallVec<u8, 96>;
 
 pub(crate) fn join_key<const N: usize>(parts: [&[u8]; N]) -> ShortKey {
     let mut key = ShortKey::new();
     for part in parts {
-        key.extend_from_slice(part);
+        key.extend_from_slice_copy(part);
     }
     key
 }
@@ -270,7 +270,7 @@ impl Elements<'_> {
     }
 
     /// Fills `page` with the stored elements among these ranks, which must exist. Returns the order of all elements.
-    pub(super) fn fill(&self, ranks: Range<u64>, page: &mut ElementPage) -> Result<SmallVec<[PagePart; 2]>, Stop> {
+    pub(super) fn fill(&self, ranks: Range<u64>, page: &mut ElementPage) -> Result<SmallVec<PagePart, 2>, Stop> {
         page.clear();
         let mut parts = SmallVec::new();
         self.walk(ranks.start, ranks.end - ranks.start, |part| {

@@ -35,7 +35,7 @@ use apexkv_client::protocol::{
 };
 use apexkv_client::user::{Need, SECRET_BYTES_MAX, check_name};
 use byteorder::{ByteOrder, LE};
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use std::sync::Arc;
 
 /// Bytes of an extended header up to and including the request id, which a refusal must name.
@@ -189,7 +189,7 @@ fn parse_content<'a>(
         }
         let key_start = header.header_bytes() as u32;
         let value_start = (frame.len() - value.len()) as u32;
-        let args = Args::new(frame, smallvec![0..1, key_start..value_start, value_start..frame.len() as u32]);
+        let args = Args::new(frame, SmallVec::from([0..1, key_start..value_start, value_start..frame.len() as u32]));
         FrameContent::Action(Action::Call(Call { command, args }))
     };
     let coordination = |request| FrameContent::Local(LocalRequest::Coordination(request));

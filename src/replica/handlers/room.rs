@@ -34,7 +34,7 @@ const EARLY_SEGMENTS: i64 = 4;
 /// A voter's disk is larger than the leader's if it leaves so many times the space for garbage.
 const LARGER_SLACK_FACTOR: i64 = 2;
 
-type Voters = SmallVec<[VoterRoom; 5]>;
+type Voters = SmallVec<VoterRoom, 5>;
 
 impl<C: Clone> Replica<C> {
     pub(super) fn own_room(&self) -> VoterRoom {
@@ -138,7 +138,7 @@ impl<C: Clone> Replica<C> {
         let segment = signed(self.log.usual_bytes());
         let majority = quorum::majority(self.node.config().voters.len());
         let own_budget = self.untested_bytes_for(&own);
-        let mut budgets: SmallVec<[u64; 5]> =
+        let mut budgets: SmallVec<u64, 5> =
             voters.iter().map(|voter| self.untested_bytes_for(voter).min(own_budget)).collect();
         budgets.sort_unstable_by_key(|budget| Reverse(*budget));
         let of_all = budgets.last().copied().unwrap_or(own_budget);
@@ -185,7 +185,7 @@ impl<C: Clone> Replica<C> {
         } else {
             Claim::Addition(SpaceUse::of(records))
         };
-        let mut verdicts: SmallVec<[Verdict; 5]> =
+        let mut verdicts: SmallVec<Verdict, 5> =
             self.voters_with_room().iter().map(|voter| voter.judge(&price, claim)).collect();
         let refusal = match verdict_of_majority(&mut verdicts, quorum::majority(self.node.config().voters.len())) {
             Verdict::Admit | Verdict::LastResort if self.own_verdict(&price) != Verdict::Wait => return Ok(()),

@@ -418,7 +418,7 @@ fn expiry_and_held_batches_take_turns() {
 #[test]
 fn an_entry_of_4000_operations_and_4_mib_is_committed_beside_others() {
     let mut leader = TestLeader::new(3, Limits::default());
-    let keys: Vec<[u8; 2]> = (0..4_000_u16).map(u16::to_be_bytes).collect();
+    let keys: Vec<[u8; 2]> = (0..4_000_u16).map(u16::to_le_bytes).collect();
     let value = vec![7; 1_038];
     let large = record(&keys.iter().map(|key| Operation::Set { key, value: &value }).collect::<Vec<_>>());
     assert!(large.len() > 4 << 20);

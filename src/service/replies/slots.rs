@@ -64,7 +64,7 @@ pub(crate) struct WrittenEntry {
 pub(crate) struct Unconfirmed {
     pub(crate) replies: Encoded,
     /// One per read, to encode an error instead if the confirmation fails.
-    pub(crate) formats: SmallVec<[ReplyFormat; 2]>,
+    pub(crate) formats: SmallVec<ReplyFormat, 2>,
 }
 
 /// The position of one request, or of several consecutive ones, in the reply order.

@@ -57,7 +57,7 @@ pub(crate) struct ElementPage {
     keys: Vec<u8>,
     entries: Vec<PageEntry>,
     /// Sorted by id.
-    files: SmallVec<[Arc<Segment>; 2]>,
+    files: SmallVec<Arc<Segment>, 2>,
 }
 
 impl ElementPage {

@@ -43,7 +43,7 @@ struct Chunk {
     first: u64,
     changes: Box<[u8]>,
     /// The files that the changes point into, ordered by number.
-    files: SmallVec<[Arc<Segment>; 2]>,
+    files: SmallVec<Arc<Segment>, 2>,
     pieces: Option<Box<PieceChanges>>,
 }
 
@@ -308,7 +308,7 @@ impl History {
         mut visit: impl FnMut(Change<'_>) -> ControlFlow<()>,
     ) -> Result<(), Compacted> {
         while first <= last {
-            let chunks: SmallVec<[_; CHUNKS_PER_LOCK]> =
+            let chunks: SmallVec<_, CHUNKS_PER_LOCK> =
                 self.chunks.read().since(first)?.take(CHUNKS_PER_LOCK).cloned().collect();
             for (end, chunk) in &chunks {
                 for change in chunk.changes_from(0).skip_while(|change| change.revision() < first) {

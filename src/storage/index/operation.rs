@@ -32,16 +32,16 @@ pub(super) struct PendingEntry {
 pub(super) struct PendingOperation {
     /// A short key is inline, which saves an allocation when it is staged and a cache miss when it is applied. For a
     /// range count, the start and then the end.
-    pub(super) key: SmallVec<[u8; 36]>,
+    pub(super) key: SmallVec<u8, 36>,
     pub(super) action: PendingAction,
 }
 
 impl PendingOperation {
     /// Copies the operation at `op_offset` in its record. It must be neither an origin nor a message.
     pub(super) fn of(op: &Op<'_>, op_offset: u32) -> PendingOperation {
-        let mut key = SmallVec::from_slice(op.key());
+        let mut key = SmallVec::from(op.key());
         if let Op::RangeCount { end, .. } = op {
-            key.extend_from_slice(end);
+            key.extend_from_slice_copy(end);
         }
         PendingOperation { key, action: PendingAction::of(op, op_offset) }
     }

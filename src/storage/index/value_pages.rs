@@ -4,7 +4,7 @@ use crate::storage::files::record;
 use crate::storage::files::segment::Segment;
 use crate::storage::index::state::Located;
 use ahash::RandomState;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::collections::HashSet;
 use std::hint::black_box;
 use std::ops::Range;
@@ -24,7 +24,7 @@ const REMEMBERED_PAGES_MAX: usize = 8_192;
 pub(crate) struct ValuePages {
     segment: Arc<Segment>,
     /// Offsets and lengths.
-    ranges: SmallVec<[(u64, usize); 2]>,
+    ranges: SmallVec<(u64, usize), 2>,
 }
 
 impl PartialEq for ValuePages {
@@ -39,7 +39,7 @@ impl ValuePages {
         let Some(value_type) = located.typed else {
             return ValuePages {
                 segment: Arc::clone(&located.segment),
-                ranges: smallvec![(start, located.record_bytes as usize)],
+                ranges: SmallVec::from([(start, located.record_bytes as usize)]),
             };
         };
         let put_start = start + u64::from(located.record_bytes);
@@ -50,9 +50,9 @@ impl ValuePages {
     /// The pages of adjacent typed puts, and of the header of the first put's record.
     pub(super) fn of_puts(segment: &Arc<Segment>, header: u64, puts: Range<u64>) -> ValuePages {
         let ranges = if puts.start - header <= PAGE_BYTES as u64 {
-            smallvec![(header, (puts.end - header) as usize)]
+            SmallVec::from([(header, (puts.end - header) as usize)])
         } else {
-            smallvec![(header, record::HEADER_BYTES), (puts.start, (puts.end - puts.start) as usize)]
+            SmallVec::from([(header, record::HEADER_BYTES), (puts.start, (puts.end - puts.start) as usize)])
         };
         ValuePages { segment: Arc::clone(segment), ranges }
     }

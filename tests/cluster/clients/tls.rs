@@ -172,25 +172,25 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
             }
             written
         });
-        for number in 0..3 {
-            cluster.nodes[number].stop();
-            enable_tls(&mut cluster.nodes[number], &folder, "allow");
-            cluster.nodes[number].start();
-            cluster.nodes[number].wait_ready();
+        for node in &mut cluster.nodes {
+            node.stop();
+            enable_tls(node, &folder, "allow");
+            node.start();
+            node.wait_ready();
         }
         over.store(true, Ordering::SeqCst);
         assert!(writing.join().expect("no write fails") > 0);
     });
     let version = cluster.client(TIMEOUT).set(b"encrypted", b"").expect("TLS is possible now");
     assert!(version > 0);
-    for number in 0..3 {
-        cluster.nodes[number].stop();
-        let flags = &mut cluster.nodes[number].flags;
+    for node in &mut cluster.nodes {
+        node.stop();
+        let flags = &mut node.flags;
         let mode = flags.iter().position(|flag| flag == "allow").expect("it was allowed");
         flags[mode] = "require".to_owned();
-        cluster.nodes[number].start();
+        node.start();
         wait_for("it follows or leads again", TIMEOUT, || {
-            let status = cluster.nodes[number].status()?;
+            let status = node.status()?;
             (!status.text("leader").is_empty()).then_some(())
         });
     }

@@ -48,8 +48,8 @@ impl Reply {
     /// Takes a value out of an array of names and values; `Nil` if there is none.
     pub(crate) fn take(&mut self, name: &str) -> Reply {
         let Reply::Array(items) = self else { return Reply::Nil };
-        let pair = items.chunks_exact_mut(2).find(|pair| pair[0].text() == Some(name));
-        pair.map_or(Reply::Nil, |pair| std::mem::replace(&mut pair[1], Reply::Nil))
+        let pair = items.as_chunks_mut::<2>().0.iter_mut().find(|[key, _]| key.text() == Some(name));
+        pair.map_or(Reply::Nil, |[_, value]| std::mem::replace(value, Reply::Nil))
     }
 }
 

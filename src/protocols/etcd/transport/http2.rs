@@ -259,7 +259,7 @@ fn submit_headers(
     let mut http_digits = itoa::Buffer::new();
     let mut grpc_digits = itoa::Buffer::new();
     let mut length_digits = itoa::Buffer::new();
-    let mut fields = SmallVec::<[(&str, &str); 4]>::new();
+    let mut fields = SmallVec::<(&str, &str), 4>::new();
     if let Some(head) = head {
         fields.extend([(":status", http_digits.format(head.status)), ("content-type", head.content_type)]);
         // Without the length, curl 7.88 hangs after an error that arrives during its upload.

@@ -203,7 +203,7 @@ impl Session {
             valuelen: value.len(),
             flags: 0,
         };
-        let fields: SmallVec<[nghttp2_nv; 4]> = fields.iter().map(field).collect();
+        let fields: SmallVec<nghttp2_nv, 4> = fields.iter().map(field).collect();
         let flags = end_flag(is_last);
         // SAFETY: the library copies the fields, and does not write to them.
         self.call(|raw| unsafe {

@@ -123,8 +123,8 @@ impl<C: Node, const MAX: usize> Branch<C, MAX> {
     pub(super) fn locate(&self, mut rank: u32) -> (usize, u32) {
         const STRIDE: usize = 16;
         let mut child = 0;
-        for count in self.counts.chunks_exact(STRIDE).map(sum) {
-            let Some(rest) = rank.checked_sub(count) else { break };
+        for counts in self.counts.as_chunks::<STRIDE>().0 {
+            let Some(rest) = rank.checked_sub(sum(counts)) else { break };
             rank = rest;
             child += STRIDE;
         }

@@ -15,7 +15,8 @@ fn all_of_the_retained_time_and_two_bases_stay() {
     }
     for (days, first, files) in [(11, 10, 4), (7, 20, 3), (1, 30, 2)] {
         delete_expired(&mut list(), days * DAY).expect("it is writable");
-        assert_eq!((list().restorable(None), list().changes.len()), (vec![first..=45], files));
+        let entries = first..=45;
+        assert_eq!((list().restorable(None), list().changes.len()), (vec![entries], files));
     }
     assert!(is_base_due(&list(), 3 * DAY) && !is_base_due(&list(), 5 * DAY));
     let large = File::create(list().changes_path(&(46..=50))).expect("it is writable");

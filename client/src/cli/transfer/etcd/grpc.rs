@@ -356,7 +356,7 @@ impl Channel {
     }
 
     fn read_settings(&mut self, settings: &[u8]) {
-        for setting in settings.chunks_exact(6) {
+        for setting in settings.as_chunks::<6>().0 {
             let value = decode_number(&setting[2..]);
             match setting[..2] {
                 [0, INITIAL_WINDOW_SIZE] => self.call_window = value.into(),
