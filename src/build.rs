@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::{env, fs};
 
 const WRAPPERS: &str = "src/commands/lua/c";
+const C_STANDARD: &str = "-std=gnu23";
 
 /// A change to one of Lua's files.
 struct Patch {
@@ -82,6 +83,10 @@ fn patch_lua() -> Result<(), Box<dyn Error>> {
     let lua = out.join("lua");
     preprocess_lua(&lua)?;
     let mut build = cc::Build::new();
+    if !build.is_flag_supported(C_STANDARD)? {
+        return Err("the C compiler does not know C23; install GCC 16, or name another compiler in CC".into());
+    }
+    build.flag(C_STANDARD);
     for Patch { original, wrapper, edits } in PATCHES {
         let text = edited_file(&lua, original, edits)?;
         fs::write(out.join(format!("{original}.i")), text)?;

@@ -6,8 +6,8 @@
 #
 # docs/containers.md says how to run the image.
 
-# Both stages are Debian 12, so they have the same C library. Binaries built on a newer system may need a newer image.
-FROM docker.io/library/rust:1.95-bookworm AS build
+# Both stages are Debian 13, so they have the same C library. Binaries built on a newer system may need a newer image.
+FROM docker.io/library/rust:1.100-trixie AS build
 WORKDIR /source
 COPY . .
 RUN mkdir -p /out/bin /out/state && \
@@ -15,7 +15,7 @@ RUN mkdir -p /out/bin /out/state && \
     cp apexkv apexkv-client /out/bin/
 
 # The C library and certificates; no shell.
-FROM gcr.io/distroless/cc-debian12
+FROM gcr.io/distroless/cc-debian13
 COPY --from=build /out/bin/ /usr/local/bin/
 # A new volume inherits the owner of this directory. With some builders, WORKDIR alone would make it root's.
 COPY --from=build --chown=10001:10001 /out/state /var/lib/apexkv

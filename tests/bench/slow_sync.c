@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 // The disk takes turns between threads after so many bytes.
-#define TURN_BYTES (256 << 10)
+static constexpr long long TURN_BYTES = 256 << 10;
 
 // The server writes with raw system calls, which no preloaded function sees.
 static long long thread_bytes(void) {
@@ -39,7 +39,7 @@ static void occupy_disk(double ns) {
 }
 
 static void transfer(double ns_per_byte) {
-    static __thread long long transferred;
+    static thread_local long long transferred;
     long long written = thread_bytes();
     while (transferred < written) {
         long long bytes = written - transferred < TURN_BYTES ? written - transferred : TURN_BYTES;

@@ -9,7 +9,7 @@ fn settings(name: &str) -> Vec<&'static str> {
 #[test]
 fn the_image_is_built_with_the_compiler_that_the_source_needs_and_its_user_owns_the_volume() {
     let lines = settings("docker");
-    let compiler = format!("FROM docker.io/library/rust:{}-bookworm AS build", env!("CARGO_PKG_RUST_VERSION"));
+    let compiler = format!("FROM docker.io/library/rust:{}-trixie AS build", env!("CARGO_PKG_RUST_VERSION"));
     let at = |line: &str| lines.iter().position(|other| *other == line).unwrap_or_else(|| panic!("there is no {line}"));
     let order = [
         &compiler,

@@ -18,7 +18,7 @@ pub(crate) fn restart_with_clocks(cluster: &mut Cluster, hours: &[i64]) {
         }
     }
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/harness/wall_clock.c");
-    let compiled = Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status();
+    let compiled = Command::new("cc").args(["-std=gnu23", "-shared", "-fPIC", source, "-o"]).arg(&library).status();
     assert!(compiled.expect("cc is installed").success());
     for (node, hours) in cluster.nodes.iter_mut().zip(hours) {
         node.environment.push(("LD_PRELOAD".into(), library.clone().into()));

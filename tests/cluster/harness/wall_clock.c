@@ -7,8 +7,8 @@
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = (int)syscall(SYS_clock_gettime, clock, time);
-    const char *seconds = clock == CLOCK_REALTIME ? getenv("WALL_CLOCK_SECONDS") : NULL;
-    if (result == 0 && seconds != NULL) {
+    const char *seconds = clock == CLOCK_REALTIME ? getenv("WALL_CLOCK_SECONDS") : nullptr;
+    if (result == 0 && seconds != nullptr) {
         time->tv_sec += atol(seconds);
     }
     return result;
@@ -17,7 +17,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 time_t time(time_t *copy) {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
-    if (copy != NULL) {
+    if (copy != nullptr) {
         *copy = now.tv_sec;
     }
     return now.tv_sec;

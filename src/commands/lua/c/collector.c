@@ -6,22 +6,20 @@
 
 struct lua_State;
 static void shrink_string_table(struct lua_State *state);
-static int can_call_finalizer(struct lua_State *state);
+static bool can_call_finalizer(struct lua_State *state);
 static void call_finalizer(struct lua_State *state);
 
 #include "lgc.i"
 
 /* See `memory.c`. */
-int apexkv_lua_try_allocating(lua_State *state, Pfunc work);
+bool apexkv_lua_try_allocating(lua_State *state, Pfunc work);
 
-enum {
-    /* The finalizer, its argument, and LUA_MINSTACK. */
-    FINALIZER_SLOTS = 2 + 20,
-    /* LUAI_MAXCALLS. Lua takes a longer list of frames for a stack overflow. */
-    FRAMES_MAX = 20000,
-};
+/* The finalizer, its argument, and LUA_MINSTACK. */
+static constexpr int FINALIZER_SLOTS = 2 + 20;
+/* LUAI_MAXCALLS. Lua takes a longer list of frames for a stack overflow. */
+static constexpr int FRAMES_MAX = 20000;
 
-static void halve_string_table(lua_State *state, void *unused) {
+static void halve_string_table(lua_State *state, void *) {
     luaS_resize(state, state->l_G->strt.size / 2);
 }
 
@@ -30,7 +28,7 @@ static void shrink_string_table(lua_State *state) {
     apexkv_lua_try_allocating(state, halve_string_table);
 }
 
-static void reserve_finalizer_frame(lua_State *state, void *unused) {
+static void reserve_finalizer_frame(lua_State *state, void *) {
     if (state->stack_last - state->top <= FINALIZER_SLOTS) {
         luaD_growstack(state, FINALIZER_SLOTS);
     }
@@ -40,9 +38,9 @@ static void reserve_finalizer_frame(lua_State *state, void *unused) {
 }
 
 /* If there is no room for a frame, the finalizers wait for the next cycle of the collector. */
-static int can_call_finalizer(lua_State *state) {
+static bool can_call_finalizer(lua_State *state) {
     if (state->ci == state->end_ci && 2 * state->size_ci > FRAMES_MAX) {
-        return 0;
+        return false;
     }
     return apexkv_lua_try_allocating(state, reserve_finalizer_frame);
 }

@@ -3,11 +3,11 @@
 #include <stddef.h>
 #include <sys/mman.h>
 
-_Bool apexkv_lua_can_map(size_t bytes) {
-    void *trial = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+bool apexkv_lua_can_map(size_t bytes) {
+    void *trial = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (trial == MAP_FAILED) {
-        return 0;
+        return false;
     }
     munmap(trial, bytes);
-    return 1;
+    return true;
 }

@@ -10,66 +10,64 @@ static void *reallocate(struct lua_State *state, void *block, __SIZE_TYPE__ old_
 #include "lmem.i"
 
 /* See `mapping.c`. */
-_Bool apexkv_lua_can_map(size_t bytes);
+bool apexkv_lua_can_map(size_t bytes);
 
-enum {
-    BYTES_PER_TRIAL = 1 << 20,
-    /* For the allocations until the next trial, and for those of other threads. */
-    HEADROOM_BYTES = 8 << 20,
-};
+static constexpr size_t BYTES_PER_TRIAL = 1 << 20;
+/* For the allocations until the next trial, and for those of other threads. */
+static constexpr size_t HEADROOM_BYTES = 8 << 20;
 
-static _Thread_local size_t bytes_since_trial;
-static _Thread_local _Bool has_refused;
+static thread_local size_t bytes_since_trial;
+static thread_local bool has_refused;
 
-static _Bool system_has_room(size_t bytes) {
+static bool system_has_room(size_t bytes) {
     if (bytes < BYTES_PER_TRIAL - bytes_since_trial) {
         bytes_since_trial += bytes;
-        return 1;
+        return true;
     }
     if (bytes > __PTRDIFF_MAX__ || !apexkv_lua_can_map(bytes + HEADROOM_BYTES)) {
-        return 0;
+        return false;
     }
     bytes_since_trial = 0;
-    return 1;
+    return true;
 }
 
-static _Bool admit(size_t bytes) {
+static bool admit(size_t bytes) {
     if (system_has_room(bytes)) {
-        return 1;
+        return true;
     }
-    has_refused = 1;
-    return 0;
+    has_refused = true;
+    return false;
 }
 
 static void *reallocate(lua_State *state, void *block, size_t old_size, size_t size) {
     /* `mlua` creates closures outside protected calls. They come from the headroom, until the watchdog ends the script. */
     if (size > old_size && !admit(size) && size > sizeof(CClosure)) {
-        return 0;
+        return nullptr;
     }
     void *resized = state->l_G->frealloc(state->l_G->ud, block, old_size, size);
-    if (resized == 0 && size > 0) {
-        has_refused = 1;
+    if (resized == nullptr && size > 0) {
+        has_refused = true;
     }
     return resized;
 }
 
 /* Returns whether `work` got its memory. A refusal does not end the script. */
-int apexkv_lua_try_allocating(lua_State *state, Pfunc work) {
-    _Bool had_refused = has_refused;
-    int status = luaD_rawrunprotected(state, work, 0);
+bool apexkv_lua_try_allocating(lua_State *state, Pfunc work) {
+    bool had_refused = has_refused;
+    int status = luaD_rawrunprotected(state, work, nullptr);
     has_refused = had_refused;
     return status == 0;
 }
 
-_Bool apexkv_lua_admit(size_t bytes) {
+bool apexkv_lua_admit(size_t bytes) {
     return admit(bytes);
 }
 
-_Bool apexkv_lua_has_refused(void) {
+bool apexkv_lua_has_refused(void) {
     return has_refused;
 }
 
 void apexkv_lua_forget_allocations(void) {
     bytes_since_trial = 0;
-    has_refused = 0;
+    has_refused = false;
 }

@@ -8,13 +8,11 @@ static __SIZE_TYPE__ begin_string(struct lua_State *state, const char *bytes, __
 
 #include "lstring.i"
 
-enum {
-    /* A shorter string gets the same hash as in Redis, and so the same place in the order of `pairs`. */
-    WORDWISE_BYTES = 256,
-    LONG_BYTES = 16 << 10,
-    /* The instructions between two calls of the watchdog can read about this many bytes of strings. */
-    UNWATCHED_BYTES = 256 << 20,
-};
+/* A shorter string gets the same hash as in Redis, and so the same place in the order of `pairs`. */
+static constexpr size_t WORDWISE_BYTES = 256;
+static constexpr size_t LONG_BYTES = 16 << 10;
+/* The instructions between two calls of the watchdog can read about this many bytes of strings. */
+static constexpr size_t UNWATCHED_BYTES = 256 << 20;
 
 typedef unsigned long long Word;
 
