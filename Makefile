@@ -163,7 +163,7 @@ build-guided: python $(if $(NEW),,bench-build)
 	--scratch-in $(SCRATCH)
 
 python:
-	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.9 or later' >&2; exit 1; }
+	@python3 -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { echo 'make: the tests need python3, 3.14 or later' >&2; exit 1; }
 
 # A first build of the tests is much quicker without the means for a quick second one. tests/builds.py has the incremental builds.
 TESTING := test sim lint doc bless fulldisk root-test upgrade-test sanitize-quick troubleshooting-test
@@ -317,7 +317,7 @@ ETCD ?= etcd
 ETCD_GOPATH ?= /usr/share/gocode
 $(BUILD)/etcd-load: $(wildcard tests/bench/etcd-load/*.go)
 	@command -v go >/dev/null && test -d $(ETCD_GOPATH)/src/go.etcd.io/etcd/clientv3 || { echo 'make: this needs etcd, Go and the Go client of' \
-	'etcd 3.4. On Debian 12: apt-get install etcd-server golang-go golang-etcd-server-dev; elsewhere set ETCD and ETCD_GOPATH' >&2; exit 1; }
+	'etcd 3.4. On Debian 12: apt-get install etcd-server golang-etcd-server-dev; elsewhere set ETCD and ETCD_GOPATH' >&2; exit 1; }
 	GOPATH=$(ETCD_GOPATH) GO111MODULE=off go build -o $@ $^
 
 # NEW=DIR measures the programs in that folder, and builds none.
@@ -527,9 +527,10 @@ restart-test: $(if $(NEW),,build)
 	@$(if $(filter redis-restarts redis-kills partitions,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \
 	--server $(or $(NEW),$(BIN))/apexkv --scratch-in $(SCRATCH) --part restarts proxy-stops cut-off $(ARGS)
 
+# Ray has no build for Python 3.15, so .python-version names 3.14.
 .PHONY: ray-test
 ray-test: $(if $(NEW),,build)
-	@test -x $(BUILD)/ray/bin/pip || python3 -m venv $(BUILD)/ray
+	@test -x $(BUILD)/ray/bin/pip || python$$(cat .python-version) -m venv $(BUILD)/ray
 	@$(BUILD)/ray/bin/pip install --quiet --disable-pip-version-check --requirement tests/external/ray/requirements.txt
 	@PYTHONPATH=tests/bench:tests/external/queues unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --net --pid --kill-child --mount-proc \
 	$(BUILD)/ray/bin/python -B tests/external/ray/control_service.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
@@ -570,7 +571,7 @@ manual-test: $(if $(NEW),,build)
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis
 	$(BUILD)/manual/bin/python tests/manual.py --redis-clients $(NATIVE_BIN)
 
-bugbank: cargo
+bugbank: cargo python
 	@CARGO='$(CARGO)' tests/bugbank.py $(ARGS)
 
 PROGRAMS := apexkv apexkv-client apexkv-chaos

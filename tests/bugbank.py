@@ -18,8 +18,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
-if sys.version_info < (3, 11):  # noqa: UP036
-    sys.exit("bugbank: reading TOML needs Python 3.11 or newer")
 sys.dont_write_bytecode = True
 
 from bugs.build import Copy  # noqa: E402

@@ -1,7 +1,5 @@
 """The builds of the tests. All but the release build differ only in the workspace's own crates, and share their dependencies."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

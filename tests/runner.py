@@ -4,8 +4,6 @@
 `cargo test` runs one program after the other. That leaves the cores idle while the tests of clusters wait for their timers.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Runs the simulator for `make sim`. tests/simulation/runs/kinds.rs has the kinds of seeds."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

@@ -219,7 +219,7 @@ def servers(options: argparse.Namespace, rows: Mapping[str, Row]) -> str:
         versions["Redis"] = "redis-server"
     if "etcd" in used:
         remedies[options.etcd] = "apt-get install etcd-server, or give --without etcd"
-        remedies[options.etcd_load] = "apt-get install golang-go golang-etcd-server-dev; make builds it then. Or give --without etcd"
+        remedies[options.etcd_load] = "install Go and golang-etcd-server-dev; make builds it then. Or give --without etcd"
         versions["etcd"] = options.etcd
     if any(row.setup is Setup.SLOW_SYNC for row in rows.values()):
         remedies["cc"] = "apt-get install gcc"

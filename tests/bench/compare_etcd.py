@@ -200,7 +200,7 @@ def servers(options: argparse.Namespace, rows: Mapping[str, Row]) -> str:
     """Checks that all programs are there, and returns the servers' versions."""
     remedies = {str(options.new / program): "make build" for program in ("apexkv", "apexkv-client")}
     remedies[options.etcd] = "apt-get install etcd-server"
-    remedies[options.etcd_load] = "apt-get install golang-go golang-etcd-server-dev; make builds it then"
+    remedies[options.etcd_load] = "install Go and golang-etcd-server-dev; make builds it then"
     has_kubernetes = any("kube-apiserver" in name for name in rows)
     if has_kubernetes:
         remedies |= {options.kube_apiserver: "it is in conda-forge's kubernetes-server", "openssl": "apt-get install openssl"}

@@ -1,7 +1,5 @@
 """What the programs that measure share: the machine in words, medians, and figures as text."""
 
-from __future__ import annotations
-
 import os
 import platform
 import statistics

@@ -46,7 +46,7 @@ class RunningMove:
     def wait_printed(self, text: str, times: int = 1) -> None:
         self.scratch.wait_for(f"the move to print {text}", lambda: self.process.log.read_text().count(text) >= times)
 
-    def following(self, times: int = 1) -> "RunningMove":
+    def following(self, times: int = 1) -> RunningMove:
         self.wait_printed('"following"', times)
         return self
 

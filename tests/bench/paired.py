@@ -7,13 +7,11 @@ import statistics
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from processes import Scratch, output, require_programs
-from rounds import Side, Spread, count, folder, in_rounds
+from rounds import Spread, count, folder, in_rounds
 from stores import ApexKV
-
-T = TypeVar("T")
 
 
 def duration(text: str) -> float:
@@ -62,7 +60,7 @@ def run_load(options: argparse.Namespace, *arguments: object) -> Any:
     return json.loads(output([options.load, *arguments], timeout=None, warns=True))
 
 
-def in_pairs(what: str, sides: tuple[Side, Side], rounds: int, measure: Callable[[Side], T]) -> list[tuple[T, T]]:
+def in_pairs[Side, T](what: str, sides: tuple[Side, Side], rounds: int, measure: Callable[[Side], T]) -> list[tuple[T, T]]:
     """The results of each round. The sides take turns at going first, so that a temporary slowdown of the machine affects both."""
     ours, base = in_rounds(what, sides, rounds, measure).values()
     return list(zip(ours, base, strict=True))

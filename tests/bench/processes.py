@@ -1,7 +1,5 @@
 """Scratch processes on loopback. They end with the program, however it ends; their files remain only after a SIGKILL."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os
@@ -15,7 +13,6 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from measuring import fail
 
@@ -27,7 +24,6 @@ TIMEOUT_SECONDS = 120.0
 PR_SET_PDEATHSIG = 1
 LIBC = ctypes.CDLL(None)
 
-T = TypeVar("T")
 Command = Sequence[object]
 
 
@@ -157,7 +153,7 @@ class Scratch:
         for process in reversed(self.processes):
             process.kill()
 
-    def wait_for(self, what: str, attempt: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS) -> T:
+    def wait_for[T](self, what: str, attempt: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS) -> T:
         """Repeats `attempt` until it returns something true. Gives up at once if a process has failed."""
         deadline, reason = time.monotonic() + seconds, ""
         while time.monotonic() < deadline:

@@ -3,18 +3,15 @@
 `Connection` leaves replies unparsed, so that Python's speed is no part of a measurement. `Client` parses them.
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Union
 
 from processes import HOST, TIMEOUT_SECONDS, Failure
 
-Argument = Union[bytes, str, int]
-Request = Sequence[Argument]
+type Argument = bytes | str | int
+type Request = Sequence[Argument]
 
 REPLY_TIMEOUT_SECONDS = 60.0
 # No value contains it, so its echo shows where a reply ends.
@@ -147,7 +144,7 @@ class Error:
         return self.text
 
 
-Reply = Union[Status, Error, str, int, None, list["Reply"]]
+type Reply = Status | Error | str | int | None | list[Reply]
 
 OK = Status("OK")
 # Stands for each reply that is missing at the end of a connection.

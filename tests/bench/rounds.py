@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from measuring import progress
 from processes import Failure
@@ -24,9 +23,6 @@ Sample = dict[str, float]
 # For each store, a sample from each round.
 Samples = dict[str, list[Sample]]
 ATTEMPTS = 3
-
-Side = TypeVar("Side")
-T = TypeVar("T")
 
 
 def positive(text: str) -> float:
@@ -76,14 +72,14 @@ def keep_going(what: str) -> Iterator[None]:
         print(f"{what} has failed: {failure}", file=sys.stderr)
 
 
-def order(names: Sequence[Side], number: int) -> list[Side]:
+def order[Side](names: Sequence[Side], number: int) -> list[Side]:
     """The order of a round. It rotates, and changes direction after each full turn, so that no store always follows the same one."""
     turn, first = divmod(number, len(names))
     rotated = [*names[first:], *names[:first]]
     return rotated[::-1] if turn % 2 and len(names) > 2 else rotated
 
 
-def in_rounds(
+def in_rounds[Side, T](
     what: str,
     sides: Sequence[Side],
     rounds: int,
@@ -104,7 +100,7 @@ def in_rounds(
     return results
 
 
-def retry(what: str, run: Callable[[], T]) -> T:
+def retry[T](what: str, run: Callable[[], T]) -> T:
     """A run that fails, as it does if an election comes in between, is reported and repeated."""
     for _ in range(ATTEMPTS - 1):
         try:
@@ -136,7 +132,7 @@ class Spread:
     highest: float
 
     @staticmethod
-    def of(values: Sequence[float]) -> "Spread":
+    def of(values: Sequence[float]) -> Spread:
         return Spread(min(values), statistics.median(values), max(values))
 
     def __str__(self) -> str:

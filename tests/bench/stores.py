@@ -1,7 +1,5 @@
 """The stores under test, on loopback and with default settings, except that Redis syncs every write."""
 
-from __future__ import annotations
-
 import json
 import time
 import urllib.request
@@ -23,7 +21,7 @@ def info(port: int) -> dict[str, str]:
 def slow_syncs(scratch: Scratch, microseconds: int) -> dict[str, str]:
     """The environment in which each sync of a server takes so much longer."""
     library = scratch.new_folder("slow-sync") / "slow_sync.so"
-    output(["cc", "-shared", "-fPIC", "-O2", "-o", library, Path(__file__).with_name("slow_sync.c"), "-ldl"])
+    output(["cc", "-std=gnu23", "-shared", "-fPIC", "-O2", "-o", library, Path(__file__).with_name("slow_sync.c"), "-ldl"])
     return {"LD_PRELOAD": str(library), "SYNC_US": str(microseconds)}
 
 

@@ -5,7 +5,7 @@ Run this once for each release, save the output as api_RELEASE.rs beside this sc
 
 The code names every path, calls every function with its exact signature, builds every struct whose fields are all public, matches every
 enum exhaustively, implements every trait, and requires every trait implementation and every value of a constant. Items with
-#[doc(hidden)] count. The source is rustdoc's JSON output, which is unstable: this script reads the format of Rust 1.95.
+#[doc(hidden)] count. The source is rustdoc's JSON output, which is unstable: this script reads the format of Rust 1.100.
 """
 
 import argparse

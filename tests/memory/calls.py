@@ -1,7 +1,5 @@
 """Calls for every command of every protocol, and the product's own lists of its commands."""
 
-from __future__ import annotations
-
 import argparse
 import functools
 import itertools

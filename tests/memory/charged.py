@@ -1,7 +1,5 @@
 """Small nodes in a network of their own, and the memory that a cgroup of version 2 would charge to them."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os
@@ -105,7 +103,7 @@ class ChargedNodes(Nodes):
 
     def note_peaks(self) -> None:
         charged = self.charged()
-        self.peaks = list(map(max, self.peaks, charged))
+        self.peaks = list(map(max, self.peaks, charged, strict=True))
 
     def fill(self) -> None:
         """Adds keys until they are refused. Long names only save time."""

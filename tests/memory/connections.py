@@ -11,8 +11,6 @@ rest of the memory, and the crowd enters the state. Then:
 With --proxy, the nodes have ample memory, and the limit is on the proxy.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

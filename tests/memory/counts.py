@@ -4,8 +4,6 @@ For each count, clients add items until the node refuses. Then keys fill the res
 may exceed its memory, and a new worker from another address must get a job.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

@@ -166,7 +166,7 @@ def add_limit_flags(parser: argparse.ArgumentParser) -> None:
 def imitation(scratch: Scratch, mib: int) -> str:
     """Returns the shell command after which a node sees a machine of this size."""
     library, meminfo = scratch.folder / "small_memory.so", scratch.folder / "meminfo"
-    output(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/external/scale/small_memory.c", "-ldl"])
+    output(["cc", "-std=gnu23", "-shared", "-fPIC", "-o", library, ROOT / "tests/external/scale/small_memory.c", "-ldl"])
     meminfo.write_text(f"MemTotal: {mib * KIB} kB\n")
     return shlex.join(["export", f"LD_PRELOAD={library}", f"MEMINFO_FILE={meminfo}"])
 

@@ -1,7 +1,5 @@
 """One connection for each protocol, as root. Sending never blocks, so that one thread can start the calls of a whole crowd."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import http.client

@@ -194,7 +194,7 @@ class Data:
             self.loaded.pop(kind, None)
             self.changed.remove(kind)
 
-    def reshaped(self, shape: Shape) -> "Data":
+    def reshaped(self, shape: Shape) -> Data:
         """Returns the data for the next call, without spoilt fixtures and those of another shape."""
         if shape != self.shape:
             self.changed.add("everything")

@@ -15,9 +15,6 @@ from collections import Counter
 from datetime import datetime
 from pathlib import Path
 
-if sys.version_info < (3, 11):  # noqa: UP036
-    sys.exit("release-check: reading TOML needs Python 3.11 or newer")
-
 from results import Result, Results, find_replays
 from rows import PROGRAMS, STAGES, TABLE, Row, Table, git, toolchain, tracked_files
 from work_tree import WorkTree, succeeds

@@ -6,21 +6,19 @@ case ${2:-} in
     biome) package=biome=2.4.10 variable=BIOME ;;
     cargo-audit) package=cargo-audit=0.22.1 variable=CARGO_AUDIT ;;
     etcdctl) package=etcd=3.4.16 variable=ETCDCTL ;;
-    go) package=go-nocgo=1.26 variable=PATH ;;
     helm) package=kubernetes-helm=4.2.0 variable=HELM ;;
     kube-apiserver) package=kubernetes-server=1.34.3 variable=KUBE_APISERVER ;;
     kubectl) package=kubernetes-client=1.34.3 variable=KUBECTL ;;
     redis-server) package=redis-server=7.2.11 variable=REDIS_SERVER ;;
     redis-8) package=redis-server=8.8.0 variable=REDIS_8_SERVER program=redis-server ;;
     valkey-server) package=valkey-server=9.1.0 variable=VALKEY_SERVER ;;
-    *) echo 'usage: locate.sh DIR biome|cargo-audit|etcdctl|go|helm|kube-apiserver|kubectl|redis-server|redis-8|valkey-server' >&2 && exit 2 ;;
+    *) echo 'usage: locate.sh DIR biome|cargo-audit|etcdctl|helm|kube-apiserver|kubectl|redis-server|redis-8|valkey-server' >&2 && exit 2 ;;
 esac
 case $2 in
     # Each release has other rules.
     biome) ;;
     # Other releases of Redis reply differently.
     redis-server) redis-server --version 2>/dev/null | grep -q 'v=7\.2\.' && command -v "$2" && exit ;;
-    go) go version 2>/dev/null | grep -Eq 'go1\.(2[6-9]|[3-9][0-9])' && command -v go && exit ;;
     *) command -v "$2" && exit ;;
 esac
 mkdir -p "$1"
@@ -40,7 +38,7 @@ install_package() {
 if [ ! -x "$prefix/bin/$program" ]; then
     echo "Installing $package into $prefix" >&2
     install_package "$1/installer" >&2 || {
-        echo "locate.sh: cannot install $package. Name its $program with $variable=PATH, or install micromamba, or Python 3.10 with venv" >&2
+        echo "locate.sh: cannot install $package. Name its $program with $variable=PATH, or install micromamba, or Python 3.14 with venv" >&2
         exit 1
     }
 fi

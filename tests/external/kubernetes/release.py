@@ -9,7 +9,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import redis  # type: ignore[import-not-found, unused-ignore]
 from measuring import Object
@@ -24,8 +24,6 @@ GENERATE = "generateSecrets=true"
 # Helm does not wait for a StatefulSet with the strategy OnDelete, but the rollout Job does.
 WAIT = "--wait --wait-for-jobs"
 KEYS = {f"key:{number}": str(number) for number in range(200)}
-
-T = TypeVar("T")
 
 
 def readme_block(phrase: str) -> str:
@@ -57,12 +55,12 @@ class Release:
         self.environment = {**os.environ, "KUBECONFIG": str(config)}
         self.sh(f"kubectl config set-context --current --namespace {namespace}")
 
-    def start(self, script: str) -> "subprocess.Popen[str]":
+    def start(self, script: str) -> subprocess.Popen[str]:
         pipe = subprocess.PIPE
         command = ["bash", "-eo", "pipefail", "-c", script]
         return subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, cwd=self.folder, env=self.environment)
 
-    def finish(self, process: "subprocess.Popen[str]", stdin: str = "") -> str:
+    def finish(self, process: subprocess.Popen[str], stdin: str = "") -> str:
         printed, errors = process.communicate(stdin, timeout=900)
         if process.returncode != 0:
             raise Failure(f"{process.args!r} has failed:\n{printed[-2000:]}{errors[-3000:]}")
@@ -85,7 +83,7 @@ class Release:
         else:
             raise Failure(f"{what} is accepted: {result}")
 
-    def wait(self, what: str, attempt: Callable[[], T | None]) -> T:
+    def wait[T](self, what: str, attempt: Callable[[], T | None]) -> T:
         deadline = time.monotonic() + 300
         reason = ""
         while time.monotonic() < deadline:

@@ -12,7 +12,7 @@ from processes import Command, Failure, output, require_programs, run_main
 
 HERE = Path(__file__).resolve().parent
 JAVA_APPLICATIONS = ["spring", "redisson", "jedis", "jetcd"]
-DEPENDENCY_PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+DEPENDENCY_PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0"
 # In Kubernetes' helper for tests, this expression is the address of the etcd that the helper has started.
 EMBEDDED_ETCD = "e.Server.Cluster().ClientURLs()"
 
@@ -26,7 +26,7 @@ class Package:
 
 
 def go(folder: Path, *args: object) -> str:
-    require_programs({"go": "install Go 1.26 from https://go.dev/dl"})
+    require_programs({"go": "install Go 1.27 from https://go.dev/dl"})
     return output(["go", "-C", folder, *args], timeout=None)
 
 
@@ -65,7 +65,7 @@ def redirect_kubernetes(helper: Path) -> None:
 
 
 def java_program(build: Path, name: str) -> Command:
-    require_programs({"javac": "install a JDK 17 or later; on Debian, default-jdk-headless", "mvn": "install Maven"})
+    require_programs({"javac": "install a JDK 25 or later", "mvn": "install Maven 3.10"})
     pom = HERE / "java" / name / "pom.xml"
     jars = build / f"{name}.classpath"
     if not jars.exists() or jars.stat().st_mtime < pom.stat().st_mtime:
@@ -75,7 +75,8 @@ def java_program(build: Path, name: str) -> Command:
     classes = build / f"{name}-classes"
     sources = [HERE / "java/common/Checks.java", pom.with_name("Application.java")]
     # The two kinds of warnings that are left out concern the libraries' jars.
-    output(["javac", "-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", jars.read_text(), "-d", classes, *sources])
+    flags = ["--release", "25", "-Xlint:all,-path,-classfile", "-Werror", "-proc:none"]
+    output(["javac", *flags, "-cp", jars.read_text(), "-d", classes, *sources])
     quiet = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
     return ["java", *quiet, "-cp", f"{classes}{os.pathsep}{jars.read_text()}", f"{name}.Application"]
 

@@ -35,13 +35,13 @@ GINKGO = ["-test.run=^TestGinkgoSuite$", "--ginkgo.label-filter=!NonRedisEnterpr
 # These files need further servers, and wait minutes for them.
 GINKGO += ["--ginkgo.no-color", *(f"--ginkgo.skip-file={name}" for name in ("osscluster", "sentinel_test", "ring_test"))]
 SUITES = {
-    "go-redis": Suite(Package("github.com/redis/go-redis/v9@v9.24.0"), 530, GINKGO, {"RE_CLUSTER": "true", "REDIS_VERSION": "7.4"}),
+    "go-redis": Suite(Package("github.com/redis/go-redis/v9@v9.24.1"), 530, GINKGO, {"RE_CLUSTER": "true", "REDIS_VERSION": "7.4"}),
     "asynq": Suite(Package(ASYNQ), 120),
     "asynq-rdb": Suite(Package(ASYNQ, "internal/rdb"), 120),
     "rueidis": Suite(Package(RUEIDIS), 1, ["-test.run=^TestSingleClientIntegration$"]),
     "rueidislock": Suite(Package(RUEIDIS, "rueidislock"), 100),
     "rueidisaside": Suite(Package("github.com/redis/rueidis/rueidisaside@v1.0.74"), 10),
-    "kubernetes": Suite(Package("k8s.io/apiserver@v0.37.2", "pkg/storage/etcd3"), 450, starts_its_servers=True),
+    "kubernetes": Suite(Package("k8s.io/apiserver@v0.38.0", "pkg/storage/etcd3"), 450, starts_its_servers=True),
 }
 
 

@@ -22,7 +22,7 @@ SAMPLE_SECONDS = 0.01
 def build_library(scratch: Scratch, name: str) -> str:
     """Compiles one of this folder's libraries for LD_PRELOAD."""
     library = scratch.folder / f"{name}.so"
-    output(["cc", "-shared", "-fPIC", "-O1", "-o", library, Path(__file__).with_name(f"{name}.c"), "-ldl"])
+    output(["cc", "-std=gnu23", "-shared", "-fPIC", "-O1", "-o", library, Path(__file__).with_name(f"{name}.c"), "-ldl"])
     return str(library)
 
 

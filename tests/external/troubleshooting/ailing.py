@@ -93,7 +93,7 @@ class AilingCluster(ApexKV):
     def library(self, source: str) -> str:
         """Compiles a file for LD_PRELOAD."""
         library = self.scratch.new_folder("preload") / "library.so"
-        output(["cc", "-shared", "-fPIC", "-o", library, ROOT / source, "-ldl"])
+        output(["cc", "-std=gnu23", "-shared", "-fPIC", "-o", library, ROOT / source, "-ldl"])
         return str(library)
 
     def copy_directory(self, node: int) -> Path:
