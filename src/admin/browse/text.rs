@@ -3,6 +3,7 @@
 //! has lost its end.
 
 use std::fmt::Write;
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 
 /// No escaped text contains this escape.
 pub(super) const CUT: &str = "\\#";
@@ -34,8 +35,7 @@ fn is_printable(letter: char) -> bool {
     if letter.is_ascii() {
         return !letter.is_ascii_control();
     }
-    // After another character, `escape_debug` keeps combining marks, which many scripts need.
-    String::from_iter(['a', letter]).escape_debug().count() == 2
+    !matches!(letter.general_category_group(), GeneralCategoryGroup::Other | GeneralCategoryGroup::Separator)
 }
 
 /// Escapes at most `limit` bytes. `is_whole` says whether `bytes` themselves are complete.
