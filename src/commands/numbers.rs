@@ -52,7 +52,7 @@ pub(crate) fn database(digits: &[u8]) -> Result<u8, Fault> {
 /// and so has not been rounded to zero or infinity.
 fn c_double(text: &[u8]) -> Option<(f64, bool)> {
     let text = std::str::from_utf8(text).ok()?;
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let (number, digits) = match unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X")) {
         Some(hex) => {
             let (digits, exponent) = hex.split_once(['p', 'P']).unwrap_or((hex, "0"));

@@ -134,7 +134,7 @@ fn replay(recorded: &'static str, version: char, count_min: usize) {
         );
         let expected = known.unwrap_or(of_redis);
         let (expected, ends) = expected.strip_suffix("<closed>").map_or((expected, false), |expected| (expected, true));
-        let expected = bytes(expected.strip_prefix(' ').unwrap_or(expected));
+        let expected = bytes(expected.trim_prefix(' '));
         let (number, line) = line.strip_prefix("b| ").map_or((0, *line), |line| (1, line));
         let (command_line, by_kind) = line.strip_prefix("~ ").map_or((line, false), |asked| (asked, true));
         let found = if let Some(raw) = command_line.strip_prefix("raw ") {

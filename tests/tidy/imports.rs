@@ -57,7 +57,7 @@ fn tree<'a>(rest: &mut &[&'a str], is_use: bool, mut path: Vec<&'a str>, found: 
         *rest = tail;
         while rest[0] != "}" {
             tree(rest, is_use, path.clone(), found);
-            *rest = rest.strip_prefix(&[","]).unwrap_or(rest);
+            *rest = rest.trim_prefix(&[","]);
         }
         *rest = &rest[1..];
         return;

@@ -130,8 +130,8 @@ impl Lines {
             self.bytes = text.map_err(|_| LineError::Encoding("it is not valid UTF-16"))?.into_bytes();
         }
         let text = std::str::from_utf8(&self.bytes).map_err(|_| LineError::Encoding("it is not valid UTF-8"))?;
-        let text = text.strip_suffix('\n').unwrap_or(text);
-        Ok(Some(text.strip_suffix('\r').unwrap_or(text)))
+        let text = text.trim_suffix('\n');
+        Ok(Some(text.trim_suffix('\r')))
     }
 }
 

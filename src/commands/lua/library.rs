@@ -139,7 +139,7 @@ fn position_among_holes(frame: &Frame<'_>) -> Result<Option<usize>> {
 fn error_reply(lua: &Lua, text: Value) -> Result<Value> {
     let Value::String(text) = text else { return reply_table(lua, "err", WRONG_ARGUMENTS) };
     let text = text.as_bytes();
-    let text = text.strip_prefix(b"-").unwrap_or(&text);
+    let text = text.trim_prefix(b"-");
     let (code, message) = match memchr::memchr(b' ', text) {
         Some(space) => (&text[..space], &text[space + 1..]),
         None => (&b"ERR"[..], text),

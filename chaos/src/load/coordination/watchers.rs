@@ -156,7 +156,7 @@ impl Watcher<'_> {
         let text = |bytes: &[u8]| bytes.escape_ascii().to_string();
         let change = |key: &[u8], value: Option<&[u8]>, version| Change {
             version,
-            key: text(key.strip_prefix(&prefix[..]).unwrap_or(key)),
+            key: text(key.trim_prefix(&prefix[..])),
             value: value.map(text),
         };
         let events =

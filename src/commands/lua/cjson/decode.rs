@@ -221,7 +221,7 @@ fn starts_with_word(text: &[u8], word: &str) -> bool {
 
 /// Whether a text begins with one of the numbers that only the setting `decode_invalid_numbers` allows.
 fn is_invalid_number(text: &[u8]) -> bool {
-    let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+    let unsigned = text.trim_prefix(b"-");
     text.starts_with(b"+")
         || matches!(unsigned, [b'0', b'x' | b'X' | b'0'..=b'9', ..])
         || starts_with_word(unsigned, "inf")

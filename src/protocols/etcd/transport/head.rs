@@ -46,7 +46,7 @@ impl RequestHead {
             return;
         }
         // The gateway's clients may put this before the names of gRPC's metadata.
-        match name.strip_prefix(b"grpc-metadata-").unwrap_or(name) {
+        match name.trim_prefix(b"grpc-metadata-") {
             b":method" => {
                 self.verb = match value {
                     b"POST" => Verb::Post,
@@ -73,9 +73,7 @@ impl RequestHead {
                 self.refusal.get_or_insert(Status::INVALID_TOKEN);
             }
             b"token" => self.token = Some(value.to_vec()),
-            b"authorization" if self.token.is_none() => {
-                self.token = Some(value.strip_prefix(b"Bearer ").unwrap_or(value).to_vec())
-            }
+            b"authorization" if self.token.is_none() => self.token = Some(value.trim_prefix(b"Bearer ").to_vec()),
             b"user-agent" => self.library = library(value),
             b"hasleader" => self.requires_leader = value == b"true",
             // Browsers send it with every POST. Without this check, any web page could write to a node on its visitor's

@@ -60,7 +60,7 @@ impl ReplyScanner {
 
     /// Handles the first line of an element.
     fn element(&mut self, line: &[u8], count: &mut impl FnMut(Status)) {
-        let Some((kind, rest)) = line.strip_suffix(b"\r").unwrap_or(line).split_first() else { return };
+        let Some((kind, rest)) = line.trim_suffix(b"\r").split_first() else { return };
         let number = std::str::from_utf8(rest).ok().and_then(|text| text.parse::<usize>().ok());
         let (nested, absent) = match (kind, number) {
             (b'$' | b'=', Some(length)) => {
