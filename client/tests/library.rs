@@ -13,6 +13,7 @@ use apexkv_client::testing::MemoryNode;
 use apexkv_client::user::{Hash, User};
 use apexkv_client::{Client, Connection, Error, Failure, Pair, Pipeline, ScanOptions, Transaction};
 use fake::{Act, FakeNode, dead_endpoint, response, version};
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::sync::{Arc, Mutex};
@@ -167,7 +168,7 @@ fn the_in_memory_node_refuses_the_transactions_that_a_node_refuses() {
     for wrong in
         [new().set(b"a", b"1").remove(b"a"), new().set(b"\xffapexkv\0\x03", b"1"), new().read(b""), many, large]
     {
-        assert!(matches!(client.transact(&wrong), Err(Error::Refused { status: Status::BadRequest, .. })));
+        assert_matches!(client.transact(&wrong), Err(Error::Refused { status: Status::BadRequest, .. }));
     }
     assert_eq!(client.get(b"a"), Ok(None), "they had no effect");
 }
@@ -262,7 +263,7 @@ fn a_silent_node_delays_a_read_for_half_a_second_and_a_write_until_its_timeout()
 
     let began = Instant::now();
     let mut client = client_with_timeout([&silent.endpoint, &good.endpoint], Duration::from_millis(700));
-    assert!(matches!(client.set(b"k", b"v"), Err(Error::Unknown { endpoint, .. }) if endpoint == silent.endpoint));
+    assert_matches!(client.set(b"k", b"v"), Err(Error::Unknown { endpoint, .. }) if endpoint == silent.endpoint);
     assert!(began.elapsed() >= Duration::from_millis(700), "{:?}", began.elapsed());
     assert_eq!(good.frames().len(), 1, "only the read went there");
 }
@@ -356,7 +357,7 @@ fn nothing_is_sent_on_a_connection_that_is_about_to_close() {
         move |_, before| if before == 0 { Act::SendAndDiscard(refusal.clone()) } else { Act::Send(version(9)) },
     );
     let mut client = client([&node.endpoint]);
-    assert!(matches!(client.set(b"k", b"large"), Err(Error::Refused { status: Status::BadRequest, .. })));
+    assert_matches!(client.set(b"k", b"large"), Err(Error::Refused { status: Status::BadRequest, .. }));
     assert_eq!(client.set(b"k", b"small").expect("a connection of its own"), 9);
 }
 
@@ -402,7 +403,7 @@ fn extended_answers_are_checked_and_belong_to_extended_requests() {
     connection.request(Command::Set, b"k", &[b"v"], deadline).expect("the node reads");
     let answer = connection.receive(deadline).expect("a good answer");
     assert_eq!((answer.status, answer.request_id, answer.payload), (Status::Ok, Some(77), &1u64.to_le_bytes()[..]));
-    assert!(matches!(client([&good.endpoint]).set(b"k", b"v"), Err(Error::Unknown { .. })));
+    assert_matches!(client([&good.endpoint]).set(b"k", b"v"), Err(Error::Unknown { .. }));
 
     for byte in 0..extended.len() {
         let mut corrupt = extended.clone();

@@ -19,6 +19,7 @@ use crate::watch::waiters::{Ticket, Waiter};
 use parking_lot::Mutex;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -300,7 +301,7 @@ fn three_states_that_are_compacted_midway_end_the_watch() {
             assert!(matches!(body, Some(Body::State { is_first: true, is_last: false, .. })), "{body:?}");
         }
     }
-    assert!(matches!(failure(&mut stream, NOW, "--history-bytes"), FaultKind::Busy(_)));
+    assert_matches!(failure(&mut stream, NOW, "--history-bytes"), FaultKind::Busy(_));
 }
 
 #[test]
@@ -347,7 +348,7 @@ fn a_watch_waits_for_the_node_to_catch_up_but_not_forever() {
     stream.cancel(1);
     stream.open(2, WatchRequest { seen: u64::MAX, ..prefix(b"") }, NOW).expect("within the limits");
     assert_eq!(drain(&mut stream, NOW + 4_999), []);
-    assert!(matches!(failure(&mut stream, NOW + 5_000, "has not caught up"), FaultKind::Busy(_)));
+    assert_matches!(failure(&mut stream, NOW + 5_000, "has not caught up"), FaultKind::Busy(_));
 }
 
 #[test]
@@ -364,7 +365,7 @@ fn a_node_with_old_or_partial_data_ends_its_watches() {
         node.watches.note_age(now, age);
         node.watches.supervise(now);
         assert!(client.is_woken.load(SeqCst));
-        assert!(matches!(failure(&mut stream, now, "another node"), FaultKind::Busy(_)));
+        assert_matches!(failure(&mut stream, now, "another node"), FaultKind::Busy(_));
     }
 }
 

@@ -7,6 +7,7 @@ use apexkv_client::protocol::Command::{Get, Set, Txn, Update};
 use apexkv_client::protocol::{Extension, Status};
 use apexkv_client::{KeyState, Transacted, Transaction, decode_transacted};
 use apexkv_kit::wait_until;
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 fn transact(client: &mut RawClient, transaction: &Transaction) -> Transacted {
@@ -153,14 +154,14 @@ fn while_reply_memory_is_exhausted_reads_are_refused_and_writes_keep_their_outco
     wait_until("a TXN that only reads is refused at its deadline", || is_refused(briefly(Txn, b"", &read)));
     // The reply of an executor command may be as long as a value.
     assert!(is_refused(briefly(Update, b"n", b"\x02x")));
-    assert!(matches!(transact(&mut client, &Transaction::new().set(b"a", b"1").read(b"a")), Transacted::Done { .. }));
+    assert_matches!(transact(&mut client, &Transaction::new().set(b"a", b"1").read(b"a")), Transacted::Done { .. });
 }
 
 #[test]
 fn the_conditions_of_a_transaction_count_as_part_of_its_record() {
     let server = TestServer::start();
     let few = Transaction::new().check(&[1; 60_000], 0).set(b"a", b"1").set(b"b", b"2");
-    assert!(matches!(transact(&mut server.connect(), &few), Transacted::Done { .. }));
+    assert_matches!(transact(&mut server.connect(), &few), Transacted::Done { .. });
     let many = (0..20).fold(few, |many, key| many.check(&[key; 60_000], 0));
     assert_eq!(server.connect().call(Txn, b"", &many.encode()).0, Status::BadRequest);
 }

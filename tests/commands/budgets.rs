@@ -3,6 +3,7 @@
 use super::node::MemoryNode;
 use crate::service::limits::Limits;
 use apexkv_kit::redis::{Redis, Reply};
+use std::assert_matches;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ fn a_read_of_many_keys_moves_to_the_executor() {
     redis.run("MSET 0 first 10000 last");
     assert_eq!(redis.run(&format!("EXISTS {}", each("#", 0..10_001))), Reply::Number(2));
     redis.run(&format!("MSET {}", each(&format!("{}# v", "k".repeat(65_000)), 0..66)));
-    assert!(matches!(redis.run("KEYS *"), Reply::List(names) if names.len() == 68));
+    assert_matches!(redis.run("KEYS *"), Reply::List(names) if names.len() == 68);
 }
 
 #[test]
@@ -114,7 +115,7 @@ fn what_a_transaction_overwrites_or_removes_again_takes_no_memory() {
     let value = "v".repeat(50_000);
     let round = [format!("HSET hash field {value}"), format!("RPUSH list {value}"), "RENAME list last".to_owned()];
     let commands: Vec<_> = round.iter().cycle().take(90).collect();
-    assert!(matches!(redis.transact(&commands), Reply::List(_)));
+    assert_matches!(redis.transact(&commands), Reply::List(_));
     assert_eq!(redis.run("LRANGE last 0 -1"), Reply::texts(&[&value]));
 }
 

@@ -3,6 +3,7 @@
 use super::node::MemoryNode;
 use apexkv_kit::redis::Reply;
 use apexkv_kit::rounds;
+use std::assert_matches;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
@@ -23,7 +24,7 @@ fn a_read_of_a_busy_collection_sees_one_state() {
         let replies: Vec<Reply> = std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !is_done.load(SeqCst) {
-                    assert!(matches!(writer.run(&format!("LMOVE q{len} q{len} LEFT RIGHT")), Reply::Text(_)));
+                    assert_matches!(writer.run(&format!("LMOVE q{len} q{len} LEFT RIGHT")), Reply::Text(_));
                 }
             });
             let replies = (0..rounds(5, 100)).map(|_| reader.run(&format!("LRANGE q{len} 0 -1"))).collect();

@@ -3,6 +3,7 @@
 use super::node::MemoryNode;
 use crate::service::limits::Limits;
 use apexkv_kit::redis::{Redis, Reply};
+use std::assert_matches;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 fn now_ms() -> i64 {
@@ -26,7 +27,7 @@ fn number(reply: &Reply) -> i64 {
 /// Adds entries with the ids 0-1, 0-2 and so on.
 fn fill(redis: &mut Redis, key: &str, count: usize) {
     for commands in vec![format!("XADD {key} 0-* field value"); count].chunks(500) {
-        assert!(matches!(redis.transact(commands), Reply::List(_)));
+        assert_matches!(redis.transact(commands), Reply::List(_));
     }
 }
 

@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn settings_that_cannot_work_are_refused() {
@@ -14,8 +15,8 @@ fn settings_that_cannot_work_are_refused() {
 #[test]
 fn sizes_that_no_node_accepts_are_refused_before_sending() {
     let mut client = Client::builder().endpoints(["localhost:1"]).build().expect("good settings");
-    assert!(matches!(client.set(b"", b"value"), Err(Error::Usage(_))));
-    assert!(matches!(client.set(&vec![0; LARGEST_KEY + 1], b""), Err(Error::Usage(_))));
-    assert!(matches!(client.set(b"key", &vec![0; LARGEST_VALUE + 9]), Err(Error::Usage(_))));
-    assert!(matches!(client.ping("localhost:1", &[0; 1025]), Err(Error::Usage(_))));
+    assert_matches!(client.set(b"", b"value"), Err(Error::Usage(_)));
+    assert_matches!(client.set(&vec![0; LARGEST_KEY + 1], b""), Err(Error::Usage(_)));
+    assert_matches!(client.set(b"key", &vec![0; LARGEST_VALUE + 9]), Err(Error::Usage(_)));
+    assert_matches!(client.ping("localhost:1", &[0; 1025]), Err(Error::Usage(_)));
 }

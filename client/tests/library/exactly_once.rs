@@ -6,6 +6,7 @@ use apexkv_client::protocol::{Command, EXTENDED, RequestHeader, Status};
 use apexkv_client::user::User;
 use apexkv_client::{Builder, Client, Error, LeaseId, Transacted, Transaction};
 use apexkv_kit::wait_until;
+use std::assert_matches;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -196,7 +197,7 @@ fn a_write_that_cannot_be_resolved_is_unknown_and_ends_its_session() {
 fn all_attempts_of_a_write_share_a_request_id_that_nothing_else_has() {
     let node = scripted(&[OPENED, Close, DENIED, Reply::Ok(&[11])]);
     let mut client = build(patient(&node).session_ttl(Duration::from_millis(299_001)));
-    assert!(matches!(client.set(b"k", b"v"), Err(Error::Refused { status: Status::Denied, .. })));
+    assert_matches!(client.set(b"k", b"v"), Err(Error::Refused { status: Status::Denied, .. }));
     assert_eq!(client.set(b"k", b"v"), Ok(11));
     let frames = node.frames();
     assert!(frames[0].ends_with(&[SESSION_OPEN, 44, 1]), "a TTL of 300 s");

@@ -9,6 +9,7 @@ use apexkv_client::{
     Cancel, Client, Connection, Error, Lease, LeaseMonitor, Lock, LockOptions, Registration, Transacted, Watch,
 };
 use apexkv_kit::wait_until;
+use std::assert_matches;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -56,7 +57,7 @@ fn handles_can_be_shared_between_threads() {
 #[test]
 fn a_lease_by_hand_takes_its_keys_with_it() {
     let (_node, mut client) = started();
-    assert!(matches!(client.grant_lease(Duration::from_millis(99)), Err(Error::Usage(_))));
+    assert_matches!(client.grant_lease(Duration::from_millis(99)), Err(Error::Usage(_)));
     let lease = client.grant_lease(LONG).expect("a leader");
     client.set_leased(b"k", b"v", lease).expect("the lease exists");
     assert_eq!((client.renew_lease(lease), client.get(b"k")), (Ok(LONG), Ok(Some(b"v".to_vec()))));
@@ -109,7 +110,7 @@ fn waiters_get_the_lock_in_order_even_if_one_leaves() {
         node.disconnect();
         let condition = first.condition().set(b"data", b"late");
         assert_eq!(first.release(), Ok(()));
-        assert!(matches!(client.transact(&condition), Ok(Transacted::Refused { .. })));
+        assert_matches!(client.transact(&condition), Ok(Transacted::Refused { .. }));
     });
     assert_eq!(*order.lock().expect("no panic"), [(1, Some(Error::Cancelled)), (0, None), (2, None), (3, None)]);
     assert_eq!(client.leader(b"l"), Ok(None));
@@ -138,7 +139,7 @@ fn a_semaphore_admits_as_many_holders_as_it_has_slots() {
         let inside = AtomicUsize::new(0);
         let take = |timeout| client.lease(LONG)?.acquire(&options.clone().timeout(timeout));
         let all: Vec<Lock> = (0..slots).map(|_| take(Duration::ZERO).expect("a free slot")).collect();
-        assert!(matches!(take(Duration::ZERO), Err(Error::NotAcquired { .. })));
+        assert_matches!(take(Duration::ZERO), Err(Error::NotAcquired { .. }));
         thread::scope(|scope| {
             for _ in 0..6 {
                 scope.spawn(|| {
@@ -237,7 +238,7 @@ fn a_release_that_fails_gives_up_the_lease() {
         .expect("a leader");
     let lock = lease.lock(b"l").expect("it is free");
     node.set_available(false);
-    assert!(matches!(lock.release(), Err(Error::Unavailable { .. })));
+    assert_matches!(lock.release(), Err(Error::Unavailable { .. }));
     assert!(is_lost(lease.monitor().check(), "releasing a lock failed"), "renewals would keep the lock for ever");
 }
 

@@ -6,6 +6,7 @@ use apexkv_client::protocol::Status;
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::{Cancel, Changes, Client, Error, Event, Pair, Transaction, Watch, WatchOptions};
 use apexkv_kit::wait_until;
+use std::assert_matches;
 use std::thread;
 use std::time::Duration;
 
@@ -78,7 +79,7 @@ fn a_snapshot_has_the_keys_of_its_prefix_in_order() {
     let snapshot = client.snapshot(b"p/").expect("a leader");
     assert_eq!((snapshot.revision, snapshot.pairs), (2, vec![pair("p/a", "1", 2), pair("p/old", "0", 1)]));
     assert_eq!(client.snapshot(b"").map(|snapshot| snapshot.pairs.len()), Ok(3));
-    assert!(matches!(client.watch(&WatchOptions::key(b"")), Err(Error::Usage(_))));
+    assert_matches!(client.watch(&WatchOptions::key(b"")), Err(Error::Usage(_)));
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn a_watch_goes_on_without_a_gap_after_broken_connections_and_outages() {
     client.set(b"p/a", b"2").expect("a leader");
     assert_eq!(events_until(&mut watch, 3), "p/a=2@3");
     node.set_available(false);
-    assert!(matches!(watch.wait(), Err(Error::Unavailable { .. })));
+    assert_matches!(watch.wait(), Err(Error::Unavailable { .. }));
     node.set_available(true);
     client.set(b"p/a", b"3").expect("a leader");
     assert_eq!((events_until(&mut watch, 4).as_str(), watch.revision()), ("p/a=3@4", 4));

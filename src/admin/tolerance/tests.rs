@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn a_majority_must_be_left_after_the_failures() {
@@ -33,5 +34,5 @@ fn a_majority_must_be_left_after_the_failures() {
         ToleranceVerdict::NotTolerated("at most 2 of 3 voters are healthy, 3 needed: n2 is not connected".to_owned())
     );
     assert_eq!(count("hhh", 2), ToleranceVerdict::NotTolerated("with 3 voters at most 1 may fail, not 2".to_owned()));
-    assert!(matches!(count("hhh", usize::MAX), ToleranceVerdict::NotTolerated(_)));
+    assert_matches!(count("hhh", usize::MAX), ToleranceVerdict::NotTolerated(_));
 }

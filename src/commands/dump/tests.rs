@@ -1,5 +1,6 @@
 use super::*;
 use crate::commands::dump::input::MALFORMED;
+use std::assert_matches;
 
 #[test]
 fn a_malformed_value_is_refused_before_it_takes_memory() {
@@ -32,5 +33,5 @@ fn compressed_bytes_are_charged_at_their_full_length() {
     let body = b"\0\xc3\x05\x41\x09\0a\xe0\xff\0";
     let refusal = decode::decode(body, &mut |bytes| Err(bytes.to_string().into()));
     assert_eq!(refusal.err(), Some("265".into()));
-    assert!(matches!(decode::decode(body, &mut |_| Ok(())), Ok(DumpedValue::String(bytes)) if bytes == [b'a'; 265]));
+    assert_matches!(decode::decode(body, &mut |_| Ok(())), Ok(DumpedValue::String(bytes)) if bytes == [b'a'; 265]);
 }

@@ -29,6 +29,7 @@ use crate::storage::files::reserved::{LEASED, database_key, lease_key};
 use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
 use crate::storage::recovery::OpenedStorage;
+use std::assert_matches;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -409,7 +410,7 @@ fn an_abort_with_more_reads_than_fit_into_an_entry_is_confirmed_and_writes_nothi
     leader.run();
     leader.commit();
     leader.run();
-    assert!(matches!(leader.in_flight[..], [(_, None)]));
+    assert_matches!(leader.in_flight[..], [(_, None)]);
     assert_eq!(leader.results(), [None]);
     assert_eq!(leader.values.store.keys(), 0);
 }
@@ -450,7 +451,7 @@ fn without_free_memory_a_large_transaction_ends_without_effect_and_a_small_one_c
     }
     leader.commit();
     let (_, outcome) = leader.finished.pop().expect("the transaction has ended");
-    assert!(matches!(outcome, JobOutcome::Error(fault) if fault.text.contains("than the node has free")));
+    assert_matches!(outcome, JobOutcome::Error(fault) if fault.text.contains("than the node has free"));
     assert!(leader.values.store.lookup(b"large").is_none());
     leader.add(holding(b"small", COMMAND_BYTES_MIN / 2));
     assert_eq!(leader.results(), [Some(1)]);

@@ -5,6 +5,7 @@ mod clones;
 mod forward;
 mod levels;
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::thread;
@@ -88,7 +89,7 @@ fn a_wiped_node_waits_and_can_be_stopped() {
             }
         }
         stop.store(true, Ordering::SeqCst);
-        assert!(matches!(waiting.join().expect("no panic"), Err(Error::Closed)));
+        assert_matches!(waiting.join().expect("no panic"), Err(Error::Closed));
     });
     node.assert_silent();
     assert!(!node.peers.alive(NodeId(2)));

@@ -17,6 +17,7 @@ use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
 use crate::storage::files::sizing::Sizing;
 use crate::storage::files::state_hash::StateHash;
+use std::assert_matches;
 
 const RETAINED: u64 = 1 << 20;
 pub(in crate::replica) const SECOND: NodeId = NodeId(2);
@@ -779,7 +780,7 @@ fn a_snapshot_that_a_node_without_its_state_cannot_use_is_not_sent_in_a_loop() {
         "the sender may begin the next one"
     );
     drop(node);
-    assert!(matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Disconnected)));
+    assert_matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Disconnected));
 }
 
 #[test]

@@ -18,6 +18,7 @@ use crate::storage::files::record::{Operation, bind_index, bind_term, encode_ope
 use crate::storage::files::reserved::user_key;
 use crate::storage::index::store::Store;
 use crate::storage::log::jobs::Job;
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 const SECOND: NodeId = NodeId(2);
@@ -219,7 +220,7 @@ fn nothing_overtakes_a_held_batch() {
     assert!(leader.outcomes.is_empty(), "{:?}", leader.outcomes);
     leader.catch_up();
     assert_eq!([2, 3].map(|slot| leader.version(slot) - leader.version(1)), [1, 2]);
-    assert!(matches!(leader.outcomes[&4], Outcome::Proceed));
+    assert_matches!(leader.outcomes[&4], Outcome::Proceed);
     assert_eq!(leader.replica().admission(), AdmissionState::Open);
     assert_eq!(leader.replica().metrics.busy_quorum.get(), 0);
 }
@@ -330,7 +331,7 @@ fn a_step_down_or_a_stop_returns_held_batches_not_executed() {
         } else {
             leader.lose_election();
         }
-        assert!(matches!(leader.outcomes[&1], Outcome::Unknown(_)));
+        assert_matches!(leader.outcomes[&1], Outcome::Unknown(_));
         assert!(
             (2..=4).all(|slot| matches!(leader.outcomes[&slot], Outcome::NotLeader { .. })),
             "{:?}",
@@ -463,7 +464,7 @@ fn long_work_puts_off_the_timeouts_of_held_and_patient_writes() {
 #[test]
 fn a_transfer_waits_for_the_requests_in_flight() {
     let mut leader = TestLeader::new(3, Limits::default());
-    assert!(matches!(leader.request_transfer(), CommandVerdict::HandOver(..)));
+    assert_matches!(leader.request_transfer(), CommandVerdict::HandOver(..));
     assert_eq!(leader.replica().admission(), AdmissionState::Closed);
     assert_eq!(leader.replica().ms_to_deadline(), 1);
     assert!(!leader.replica().note_in_flight(50));

@@ -4,6 +4,7 @@ use super::*;
 use crate::storage::files::record::{Op, RecordLimits, TypedPut, bind_index, encode_ops};
 use crate::storage::files::reserved::{NEVER, element_prefix};
 use crate::storage::files::value_type::{ValueKind, ValueType};
+use std::assert_matches;
 
 /// More operations than feature level 2 allows.
 const MANY: u32 = RecordLimits::LEVEL_2.operations as u32 + 100;
@@ -63,9 +64,9 @@ impl Alone {
 fn a_deleted_collection_is_collected_with_one_small_entry_in_flight_and_no_tick() {
     let mut alone = upgraded(Limits::default());
     for (key, id) in [(&b"kept"[..], 1), (b"deleted", 2)] {
-        assert!(matches!(alone.write_record(collection(key, id, 4_000)), Outcome::Written { .. }));
+        assert_matches!(alone.write_record(collection(key, id, 4_000)), Outcome::Written { .. });
     }
-    assert!(matches!(alone.execute(&Operation::Delete { key: b"deleted" }), Outcome::Written { .. }));
+    assert_matches!(alone.execute(&Operation::Delete { key: b"deleted" }), Outcome::Written { .. });
     let mut left = vec![alone.orphaned()];
     while alone.orphaned() > 0 {
         let Actions { more, .. } = alone.turn();
@@ -85,8 +86,8 @@ fn a_deleted_collection_is_collected_with_one_small_entry_in_flight_and_no_tick(
 #[test]
 fn the_next_leader_finishes_the_collection() {
     let mut alone = upgraded(Limits::default());
-    assert!(matches!(alone.write_record(collection(b"k", 1, 4_000)), Outcome::Written { .. }));
-    assert!(matches!(alone.execute(&Operation::Set { key: b"k", value: b"string" }), Outcome::Written { .. }));
+    assert_matches!(alone.write_record(collection(b"k", 1, 4_000)), Outcome::Written { .. });
+    assert_matches!(alone.execute(&Operation::Set { key: b"k", value: b"string" }), Outcome::Written { .. });
     assert_eq!(alone.orphaned(), 4_000);
     let alone = alone.restart();
     assert_eq!(alone.orphaned(), 0);
@@ -96,12 +97,12 @@ fn the_next_leader_finishes_the_collection() {
 #[test]
 fn a_full_disk_accepts_puts_that_shrink_and_collects_orphans() {
     let mut alone = upgraded(Limits::default());
-    assert!(matches!(alone.write_record(collection(b"k", 1, 2_000)), Outcome::Written { .. }));
+    assert_matches!(alone.write_record(collection(b"k", 1, 2_000)), Outcome::Written { .. });
     alone.disk.set_free_bytes(Some(3 << 20));
     alone.fill(0, 20_000);
-    assert!(matches!(alone.write_record(record(&[head(b"k", 1, false)])), Outcome::Busy(_)));
-    assert!(matches!(alone.write_record(record(&[head(b"k", 1, true)])), Outcome::Written { .. }));
-    assert!(matches!(alone.execute(&Operation::Delete { key: b"k" }), Outcome::Written { .. }));
+    assert_matches!(alone.write_record(record(&[head(b"k", 1, false)])), Outcome::Busy(_));
+    assert_matches!(alone.write_record(record(&[head(b"k", 1, true)])), Outcome::Written { .. });
+    assert_matches!(alone.execute(&Operation::Delete { key: b"k" }), Outcome::Written { .. });
     assert!(alone.orphaned() == 2_000 && alone.replica.position().no_room.is_some());
     alone.pass(3_000);
     assert_eq!(alone.orphaned(), 0);
@@ -157,9 +158,9 @@ fn the_raft_thread_keeps_working_within_an_entry() {
     let Outcome::Written { version: user_version } = alone.execute(&Operation::Set { key: &user, value: b"{}" }) else {
         panic!("written")
     };
-    assert!(matches!(alone.set_with_ttl(b"expiring", 10, term), Outcome::Written { .. }));
-    assert!(matches!(alone.write_record(collection(b"orphan", 1, 3_000)), Outcome::Written { .. }));
-    assert!(matches!(alone.execute(&Operation::Remove { key: b"orphan" }), Outcome::Written { .. }));
+    assert_matches!(alone.set_with_ttl(b"expiring", 10, term), Outcome::Written { .. });
+    assert_matches!(alone.write_record(collection(b"orphan", 1, 3_000)), Outcome::Written { .. });
+    assert_matches!(alone.execute(&Operation::Remove { key: b"orphan" }), Outcome::Written { .. });
     let version = propose_large(&mut alone);
     let mut replies = alone.until_partial();
     assert!(alone.orphaned() > 0);
@@ -202,7 +203,7 @@ fn the_position_of_a_failed_condition_saturates() {
     let mut alone = upgraded(Limits { apply_turn: u64::MAX, ..Limits::default() });
     let mut ops = vec![Op::from(Operation::Check { key: b"k", version: 0 }); MANY as usize];
     ops.push(Operation::Present { key: b"k" }.into());
-    assert!(matches!(alone.write_record(record(&ops)), Outcome::Refused { operation: u16::MAX, current: 0 }));
+    assert_matches!(alone.write_record(record(&ops)), Outcome::Refused { operation: u16::MAX, current: 0 });
 }
 
 #[test]
@@ -232,7 +233,7 @@ fn a_large_write_gets_more_time_before_the_disk_counts_as_slow() {
     // Its segment is prepared, and the previous one sealed. Then the log writer takes the batch and never ends.
     alone.turn();
     alone.turn();
-    assert!(matches!(alone.replica.flush().jobs[..], [Job::Batch(_)]));
+    assert_matches!(alone.replica.flush().jobs[..], [Job::Batch(_)]);
     alone.replica.tick(Limits::default().disk_slow_ms + 200);
     assert!(alone.replica.node().may_campaign());
     alone.replica.tick(20);

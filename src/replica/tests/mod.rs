@@ -26,6 +26,7 @@ use crate::storage::files::record::{Operation, encode_operation, encode_operatio
 use crate::storage::files::reserved::user_key;
 use crate::storage::files::state_hash::Checkpoint;
 use crate::storage::log::LogSpace;
+use std::assert_matches;
 
 impl Alone {
     fn new(limits: Limits) -> Alone {
@@ -106,10 +107,10 @@ fn a_key_expires_after_its_ttl_unless_it_was_overwritten() {
     let term = alone.replica.node().term();
     assert!(matches!(alone.set_with_ttl(b"k", 500, term + 1), Outcome::Busy(_)), "the time of another leader");
     for number in 0..600_u16 {
-        assert!(matches!(alone.set_with_ttl(&number.to_le_bytes(), 500, term), Outcome::Written { .. }));
+        assert_matches!(alone.set_with_ttl(&number.to_le_bytes(), 500, term), Outcome::Written { .. });
     }
-    assert!(matches!(alone.set_with_ttl(b"later", 1_000, term), Outcome::Written { .. }));
-    assert!(matches!(alone.execute(&Operation::Set { key: &[0, 0], value: b"for ever" }), Outcome::Written { .. }));
+    assert_matches!(alone.set_with_ttl(b"later", 1_000, term), Outcome::Written { .. });
+    assert_matches!(alone.execute(&Operation::Set { key: &[0, 0], value: b"for ever" }), Outcome::Written { .. });
     alone.pass(495);
     assert!((0..600_u16).all(|number| alone.has(&number.to_le_bytes())));
     alone.pass(30);
@@ -128,7 +129,7 @@ fn a_value_that_is_written_while_its_predecessor_expires_stays() {
     let mut alone = Alone::new(Limits::default());
     alone.lead();
     let term = alone.replica.node().term();
-    assert!(matches!(alone.set_with_ttl(b"k", 500, term), Outcome::Written { .. }));
+    assert_matches!(alone.set_with_ttl(b"k", 500, term), Outcome::Written { .. });
     alone.pass(490);
     let mut records = Vec::new();
     encode_operation(&mut records, &Operation::Set { key: b"k", value: b"for ever" });
@@ -169,16 +170,16 @@ fn keys_expire_on_a_full_disk_and_failed_expiries_do_not_count_as_refused_client
     let sessions: Vec<String> = (0..600).map(|number| format!("session:{number:064x}")).collect();
     // The first key to expire is so long that it fits only into a regular segment.
     let long = vec![7; 64 << 10];
-    assert!(matches!(alone.set_with_ttl(&long, 20_000, term), Outcome::Written { .. }));
+    assert_matches!(alone.set_with_ttl(&long, 20_000, term), Outcome::Written { .. });
     for key in &sessions {
-        assert!(matches!(alone.set_with_ttl(key.as_bytes(), 30_000, term), Outcome::Written { .. }));
+        assert_matches!(alone.set_with_ttl(key.as_bytes(), 30_000, term), Outcome::Written { .. });
     }
     alone.disk.set_free_bytes(Some(4 << 20));
     alone.fill(0, 20_000);
     alone.disk.set_free_bytes(Some(0));
     // The log continues in a spare segment, and deleting these values frees too little space for a regular one.
     for number in 0..15 {
-        assert!(matches!(alone.execute(&Operation::Remove { key: &key_of(0, number) }), Outcome::Written { .. }));
+        assert_matches!(alone.execute(&Operation::Remove { key: &key_of(0, number) }), Outcome::Written { .. });
     }
     alone.pass(5_000);
     assert!(alone.has(sessions[0].as_bytes()) && alone.replica.position().no_room.is_some());
@@ -335,7 +336,7 @@ fn a_full_index_refuses_writes_until_keys_are_deleted() {
         // The last key may have made a table grow, by more memory than deleting one key frees.
         let mut taken_again = false;
         for number in 0..last / 8 {
-            assert!(matches!(ask(&Operation::Delete { key: &key(number) }), Outcome::Written { .. }));
+            assert_matches!(ask(&Operation::Delete { key: &key(number) }), Outcome::Written { .. });
             if let Outcome::Written { .. } = ask(&Operation::Set { key: &key(last), value: b"v" }) {
                 taken_again = true;
                 break;
@@ -351,7 +352,7 @@ fn a_full_disk_refuses_writes_with_a_reason_serves_reads_and_resumes_when_there_
     alone.lead();
     let value = vec![7; 20_000];
     let set = |alone: &mut Alone| alone.execute(&Operation::Set { key: b"key", value: &value });
-    assert!(matches!(set(&mut alone), Outcome::Written { .. }));
+    assert_matches!(set(&mut alone), Outcome::Written { .. });
     alone.disk.set_free_bytes(Some(1000));
     let mut written = 0;
     let refusal = loop {
@@ -365,7 +366,7 @@ fn a_full_disk_refuses_writes_with_a_reason_serves_reads_and_resumes_when_there_
     };
     // The last segment is not for clients.
     assert!(written > 40 && written < 60, "{written} writes fit the rest of a segment");
-    assert!(matches!(alone.execute(&Operation::Set { key: b"key", value: b"small" }), Outcome::Busy(_)));
+    assert_matches!(alone.execute(&Operation::Set { key: b"key", value: b"small" }), Outcome::Busy(_));
     assert!(refusal.starts_with("no space for the next log segment: simulated/"), "{}", &*refusal);
     assert!(refusal.contains(".log needs 1048576 bytes, the file system has 1000 left"), "{}", &*refusal);
     let reason = alone.replica.position().no_room.expect("it is known");
@@ -373,18 +374,18 @@ fn a_full_disk_refuses_writes_with_a_reason_serves_reads_and_resumes_when_there_
 
     alone.pass(5_000);
     assert!(alone.replica.is_leader() && alone.reads(), "{:?}", alone.replica.position());
-    assert!(matches!(set(&mut alone), Outcome::Busy(_)));
+    assert_matches!(set(&mut alone), Outcome::Busy(_));
     // There is space for fifteen new leaders: one block for each no-op.
-    assert!(matches!(alone.replica.log.room(15 * 4096), LogSpace::Yes));
+    assert_matches!(alone.replica.log.room(15 * 4096), LogSpace::Yes);
 
     // Another application uses up the remaining space. The reason in the refusal is updated.
     alone.disk.set_free_bytes(Some(10));
     alone.pass(1_500);
-    assert!(matches!(set(&mut alone), Outcome::Busy(text) if text.contains("has 10 left")));
+    assert_matches!(set(&mut alone), Outcome::Busy(text) if text.contains("has 10 left"));
     alone.disk.set_free_bytes(None);
     alone.pass(1_500);
     assert_eq!(alone.replica.position().no_room, None);
-    assert!(matches!(set(&mut alone), Outcome::Written { .. }));
+    assert_matches!(set(&mut alone), Outcome::Written { .. });
 }
 
 impl Alone {
@@ -474,7 +475,7 @@ fn a_value_that_needs_a_segment_of_its_own_is_refused_with_its_size() {
     let value = vec![7; 3 << 20];
     let set =
         |alone: &mut Alone, length: usize| alone.execute(&Operation::Set { key: b"key", value: &value[..length] });
-    assert!(matches!(set(&mut alone, 3 << 20), Outcome::Busy(text) if text.contains("is being prepared")));
+    assert_matches!(set(&mut alone, 3 << 20), Outcome::Busy(text) if text.contains("is being prepared"));
     alone.turn();
     let missing = |text: &str| text.contains("needs 31") && text.contains("has 2097152 left");
     assert!(
@@ -483,10 +484,10 @@ fn a_value_that_needs_a_segment_of_its_own_is_refused_with_its_size() {
         alone.replica.position()
     );
     // There is still space for small values.
-    assert!(matches!(set(&mut alone, 1000), Outcome::Written { .. }));
+    assert_matches!(set(&mut alone, 1000), Outcome::Written { .. });
     alone.disk.set_free_bytes(None);
     alone.pass(1_500);
-    assert!(matches!(set(&mut alone, 3 << 20), Outcome::Written { .. }));
+    assert_matches!(set(&mut alone, 3 << 20), Outcome::Written { .. });
 }
 
 /// Writes until there is a new checkpoint, and returns it.

@@ -12,6 +12,7 @@ use crate::replica::reads::ReadIndexQueue;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::membership::{Member, Membership};
+use std::assert_matches;
 use std::sync::Arc;
 
 const SECOND: NodeId = NodeId(2);
@@ -147,9 +148,9 @@ impl TestNode {
     }
 
     fn switch(&mut self, command: ReadLeaseCommand) {
-        assert!(matches!(self.command(command), CommandVerdict::Waits(_)));
+        assert_matches!(self.command(command), CommandVerdict::Waits(_));
         self.pass(10);
-        assert!(matches!(self.command(command), CommandVerdict::Done(_)));
+        assert_matches!(self.command(command), CommandVerdict::Done(_));
     }
 
     /// Waits for the leader's next ask.
@@ -387,7 +388,7 @@ fn the_command_names_the_remedy_for_level_1_and_for_a_promise_time_out_of_range(
         let verdict = leader.command(ReadLeaseCommand::On(promise_ms));
         assert!(matches!(&verdict, CommandVerdict::Refused(text) if text.contains(remedy)), "{verdict:?}");
     }
-    assert!(matches!(leader.command(ReadLeaseCommand::Off), CommandVerdict::Done(_)));
+    assert_matches!(leader.command(ReadLeaseCommand::Off), CommandVerdict::Done(_));
     leader.pass(100);
     assert!(leader.lease_messages.is_empty());
 }

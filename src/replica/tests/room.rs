@@ -6,6 +6,7 @@ use crate::replica::eviction::EvictionRules;
 use crate::storage::files::expiry_field::{REAL, mark_evictable};
 use crate::storage::files::record::Op;
 use crate::storage::log::jobs::Completion;
+use std::assert_matches;
 
 const DISK_BYTES: u64 = 24 << 20;
 const JOBS_PER_ENTRY: u64 = 1_000;
@@ -212,10 +213,10 @@ fn a_store_that_an_earlier_release_has_filled_goes_on_until_it_has_shrunk_once()
     let counted = on_a_small_disk().fill_with_jobs().len() as u64 / JOBS_PER_ENTRY;
     let mut alone = on_a_small_disk();
     for entry in 0..counted + 5 {
-        assert!(matches!(
+        assert_matches!(
             alone.outcome_of(batch(vec![Request::Write { slot: 0 }], push(entry))),
             Outcome::Written { .. }
-        ));
+        );
     }
     assert!(alone.takes(push(counted + 5)));
     assert!(!alone.replica.log.reserve.is_counted());

@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -91,7 +92,7 @@ fn a_deadline_and_a_bound_hold() {
     assert!(begun.elapsed() >= Duration::from_millis(20), "it waited {:?}", begun.elapsed());
     assert_eq!(receiver.recv_timeout(Duration::ZERO), Err(RecvTimeoutError::Timeout));
     sender.try_send(1).expect("the queue is empty");
-    assert!(matches!(sender.try_send(2), Err(TrySendError::Full(2))));
+    assert_matches!(sender.try_send(2), Err(TrySendError::Full(2)));
     assert_eq!((receiver.len(), receiver.recv()), (1, Ok(1)));
     drop(receiver);
     assert!(sender.send(3).is_err(), "the receiver was dropped");

@@ -10,6 +10,7 @@ use crate::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingRea
 use crate::storage::tests::corruption::is_worth_flipping;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use std::assert_matches;
 
 const SMALL: u64 = 12 << 10;
 
@@ -310,7 +311,7 @@ fn several_corruptions_are_repaired_together_and_a_false_alarm_is_cleared() {
     let device = member.device();
     let OpenOutcome::Damaged(corrupt) = open_log(&device).expect("surveyed") else { panic!("it is marked corrupt") };
     assert!(corrupt.is_complete() && corrupt.wanted().is_empty());
-    assert!(matches!(corrupt.repair().expect("nothing to do"), OpenOutcome::Opened(_)));
+    assert_matches!(corrupt.repair().expect("nothing to do"), OpenOutcome::Opened(_));
     member.check(&device, "a false alarm");
 }
 
@@ -431,7 +432,7 @@ fn records_that_cannot_be_the_lost_ones_are_refused() {
         sealed(EntryId { term: 1, index: wanted.first }, Kind::Command, b"\x01no operation"),
     ];
     for records in wrong {
-        assert!(matches!(corrupt.take(&wanted, &records), Err(Error::Protocol(_))));
+        assert_matches!(corrupt.take(&wanted, &records), Err(Error::Protocol(_)));
     }
     assert_eq!(corrupt.wanted()[0], wanted);
     // A wrong record with a plausible term is caught by the CRC of its batch.

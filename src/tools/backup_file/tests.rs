@@ -9,6 +9,7 @@ use crate::storage::repair::OpenOutcome;
 use crate::storage::tests::fixtures;
 use apexkv_client::backup::{Header, Trailer, level_record};
 use apexkv_client::text::hex;
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 const MEMBERS: [&str; 3] = ["localhost:8001", "localhost:8002", "localhost:8003"];
@@ -132,7 +133,7 @@ fn this_release_reads_a_backup_of_5e1ee27_and_names_a_newer_one() {
     bytes[8] = 4;
     let crc = crc32fast::hash(&bytes[..44]);
     bytes[44..48].copy_from_slice(&crc.to_le_bytes());
-    assert!(matches!(open(&bytes), Err(Error::Directory(text)) if text.contains("a newer apexkv")));
+    assert_matches!(open(&bytes), Err(Error::Directory(text)) if text.contains("a newer apexkv"));
 }
 
 #[test]

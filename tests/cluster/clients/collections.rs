@@ -6,6 +6,7 @@ use crate::harness::redis::Reply;
 use crate::harness::{Cluster, rounds, wait_for};
 use apexkv_client::ScanOptions;
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -37,10 +38,10 @@ fn a_native_client_sees_a_collection_as_a_key_without_a_value() {
         }
         assert!(client.expire(key, Some(Duration::from_secs(3_600))).expect("the node works"));
         let replies = redis.pipeline(&[format!("LLEN {name}"), format!("TTL {name}"), format!("MGET {name}")]);
-        assert!(matches!(
+        assert_matches!(
             &replies[..],
             [Reply::Number(found), Reply::Number(1..), Reply::List(nil)] if *found == len && *nil == [Reply::Nil]
-        ));
+        );
     }
     client.set(b"inline", b"text").expect("SET replaces any type");
     assert_eq!(redis.run("GET inline"), Reply::text("text"));

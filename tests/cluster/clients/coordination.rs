@@ -7,6 +7,7 @@ use apexkv_client::protocol::Status;
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_client::{Client, Error, LockOptions, Transacted, Transaction, Watch, WatchOptions};
 use rustix::process::Signal;
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -136,7 +137,7 @@ fn a_lock_passes_on_when_its_holder_stops_renewing() {
     let (lease, registration) =
         (client.lease(ttl).expect("a leader"), client.register(b"service", b"v", 2 * ttl).expect("a leader"));
     cluster.nodes[0].signal(Signal::STOP);
-    assert!(matches!(lease.monitor().wait_lost(TIMEOUT), Some(Error::LeaseLost { .. })));
+    assert_matches!(lease.monitor().wait_lost(TIMEOUT), Some(Error::LeaseLost { .. }));
     wait_for("the registration is in doubt", TIMEOUT, || (!registration.is_registered()).then_some(()));
     cluster.nodes[0].signal(Signal::CONT);
     wait_for("the registration is back", TIMEOUT, || registration.is_registered().then_some(()));
@@ -166,7 +167,7 @@ fn a_user_needs_only_its_own_prefix() {
     let key = |number: usize| format!("w/data/{number:04}").into_bytes();
     for first in [0, 1000, 2000] {
         let fill = (first..first + 1000).fold(Transaction::new(), |fill, number| fill.set(&key(number), &[7; 500]));
-        assert!(matches!(client.transact(&fill), Ok(Transacted::Done { .. })));
+        assert_matches!(client.transact(&fill), Ok(Transacted::Done { .. }));
     }
     assert!(client.has_session());
     let snapshot = client.snapshot(b"w/").expect("the user may read its prefix");
@@ -190,5 +191,5 @@ fn a_user_needs_only_its_own_prefix() {
         assert!(matches!(result, Err(Error::Refused { status: Status::Denied, .. })), "{result:?}");
     }
     assert_eq!((lock.check(), lease.revoke(), client.leader(b"w/lock")), (Ok(()), Ok(()), Ok(None)));
-    assert!(matches!(lock.release(), Err(Error::LeaseLost { .. })));
+    assert_matches!(lock.release(), Err(Error::LeaseLost { .. }));
 }

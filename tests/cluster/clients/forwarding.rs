@@ -6,6 +6,7 @@ use crate::harness::redis::{Redis, Reply, is_closed, open_tls};
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::user::{Grant, Hash, User};
+use std::assert_matches;
 use std::path::Path;
 use std::thread;
 
@@ -137,7 +138,7 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
     for (name, version) in versions {
         root.put_user(name, version, &User { grants: Vec::new(), ..user.clone() }).expect("root may");
     }
-    assert!(matches!(publisher.run("PUBLISH own:news after"), Reply::Number(3..)));
+    assert_matches!(publisher.run("PUBLISH own:news after"), Reply::Number(3..));
     for witness in &mut witnesses {
         assert_eq!(witness.receive().expect("a message"), message("own:news", "after"));
     }

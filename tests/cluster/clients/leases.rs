@@ -8,6 +8,7 @@ use crate::harness::{Cluster, rounds, wait_for};
 use apexkv_client::protocol::coordination::{GONE, LEASE, LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASED};
 use apexkv_client::protocol::{AUTH_LOGIN, Command, Extension, Status};
 use apexkv_client::user::{Grant, Hash, User};
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 const TXN: u8 = Command::Txn as u8;
@@ -123,7 +124,7 @@ fn a_key_that_is_incremented_all_the_time_does_not_outlive_its_lease() {
         let state = client.call(TXN, b"", &[&txn(&[], &[], &["hot"])]).numbers(OK);
         assert_eq!(state[2], 0, "the key has no TTL");
         for _ in 1..3_000 {
-            assert!(matches!(redis.receive(), Ok(Reply::Number(_))));
+            assert_matches!(redis.receive(), Ok(Reply::Number(_)));
         }
     }
 

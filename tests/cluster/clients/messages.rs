@@ -3,6 +3,7 @@
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, is_closed};
 use crate::harness::{Cluster, wait_for};
+use std::assert_matches;
 
 fn subscribed(node: &Node) -> Redis {
     let mut redis = node.redis();
@@ -22,7 +23,7 @@ fn both_paths_keep_the_order_of_a_pipeline_and_a_switch_closes_all_subscribers()
     let (leader, _) = cluster.wait_leader();
     let mut redis = cluster.nodes[1 - leader].redis();
     for next in ["no", "yes"] {
-        assert!(matches!(redis.run("PUBLISH other unheard"), Reply::Number(0)));
+        assert_matches!(redis.run("PUBLISH other unheard"), Reply::Number(0));
         let mut subscribers: Vec<Redis> = cluster.nodes.iter().map(subscribed).collect();
         let script = "EVAL redis.call('PUBLISH','news','c') 0";
         redis.pipeline(&["PUBLISH news a", "SET k v", "MULTI", "PUBLISH news b", "EXEC", script, "PUBLISH news d"]);

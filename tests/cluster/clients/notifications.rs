@@ -6,9 +6,10 @@ use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 use apexkv_client::user::{Grant, Hash, User};
+use std::assert_matches;
 
 pub(super) fn subscribed_to_all(mut redis: Redis) -> Redis {
-    assert!(matches!(redis.run("PSUBSCRIBE __key*__:*"), Reply::List(_)));
+    assert_matches!(redis.run("PSUBSCRIBE __key*__:*"), Reply::List(_));
     redis
 }
 

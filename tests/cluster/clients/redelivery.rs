@@ -5,6 +5,7 @@ use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, proxy, wait_for};
 use rustix::process::Signal;
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
@@ -111,7 +112,7 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
         "SELECT 0",
     ]);
     assert_eq!(shown(&Reply::List(replies)), "[1 text OK 0 OK small 1 OK]");
-    assert!(matches!(redis.run("TTL deleted"), Reply::Number(1..=1000)));
+    assert_matches!(redis.run("TTL deleted"), Reply::Number(1..=1000));
     assert!(redis.run("LINDEX deleted 0") == Reply::Text("x".repeat(LARGE_BYTES)));
 }
 
@@ -212,7 +213,7 @@ fn a_receipt_is_removed_after_an_outage_that_its_client_does_not_wait_for() {
     let mut worker = pop_without_reading(node, "SELECT 0", ["LPUSH", "BLPOP"], "k", "PING");
     cluster.nodes[1 - leader].kill();
     cluster.nodes[leader].wait_status("has stepped down", |status| status.0["role"] != "leader");
-    assert!(matches!(next(&mut worker), Reply::List(_)));
+    assert_matches!(next(&mut worker), Reply::List(_));
     assert_eq!(worker.run("PING"), Reply::text("PONG"));
     drop(worker);
     cluster.nodes[1 - leader].start();

@@ -12,6 +12,7 @@ use apexkv_client::protocol::{AUTH_LOGIN, Command, Extension, Status, encode_raw
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_client::{Connection, Transaction};
 use byteorder::{LE, ReadBytesExt};
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 /// A key, its version, and its value unless it was deleted.
@@ -179,17 +180,17 @@ fn a_watch_needs_the_permission_to_read_its_range_until_it_ends() {
 
     let mut watcher = Watcher(cluster.nodes[0].connect());
     watcher.watch(1, b"w/", 0, 0);
-    assert!(matches!(watcher.error(), (1, Status::Denied, text) if text.contains("log in first")));
+    assert_matches!(watcher.error(), (1, Status::Denied, text) if text.contains("log in first"));
     watcher.send(0, Command::Auth as u8, b"worker", &[&[AUTH_LOGIN], SECRET]);
     assert_eq!(watcher.0.receive(deadline()).expect("a response").status, Status::Ok);
     watcher.watch(2, b"w", 0, 0);
-    assert!(matches!(watcher.error(), (2, Status::Denied, text) if text.contains("lacks the permission")));
+    assert_matches!(watcher.error(), (2, Status::Denied, text) if text.contains("lacks the permission"));
     watcher.watch(3, b"w/", 0, version);
     let last = root.set(b"w/a", b"1").expect("root may");
     assert_eq!(watcher.events_until(last), [put(b"w/a", last, b"1")]);
     root.put_user("worker", version, &User { grants: Vec::new(), ..user }).expect("root may");
     root.set(b"w/a", b"too late").expect("root may");
-    assert!(matches!(watcher.error(), (3, Status::Denied, _)));
+    assert_matches!(watcher.error(), (3, Status::Denied, _));
 }
 
 #[test]
@@ -213,7 +214,7 @@ fn wrong_requests_and_too_many_watches_get_errors_and_leave_the_connection_open(
 
     let seen = client.set(b"ab", b"").expect("written");
     (1..=1_001).for_each(|id| watcher.watch(id, b"a", WATCH_EXACT | WATCH_KEYS_ONLY, seen));
-    assert!(matches!(watcher.error(), (1_001, Status::BadRequest, text) if text.contains("may have 1000 watches")));
+    assert_matches!(watcher.error(), (1_001, Status::BadRequest, text) if text.contains("may have 1000 watches"));
     watcher.watch(1_000, b"", WATCH_CANCEL, 0);
     while watcher.message().kind != WATCH_ENDED {}
     client.set(b"ab", b"").expect("written");

@@ -10,6 +10,7 @@ use apexkv_client::{Client, Error};
 use apexkv_kit::redis::Reply;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::Value;
+use std::assert_matches;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -347,7 +348,7 @@ fn a_backup_user_may_only_back_up_and_a_reader_of_all_keys_may_not() {
     }
     let header = logged_in("one").backup().expect("it may").header();
     let report = logged_in("reader").report_archive(1, &header, None, 0);
-    assert!(matches!(report, Err(Error::Refused { status: Status::Denied, .. })));
+    assert_matches!(report, Err(Error::Refused { status: Status::Denied, .. }));
     let mut archiver = Archiver::start(&cluster, &["--user", "one", "--secret-file", "secret"]);
     archiver.wait_logged("is complete");
     logged_in("one").report_archive(1, &header, None, 0).expect("it may");

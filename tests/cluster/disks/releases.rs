@@ -18,6 +18,7 @@ use apexkv_client::{Client, Error, LeaseId};
 use apexkv_kit::ports;
 use apexkv_kit::resp::encode;
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -121,7 +122,7 @@ fn assert_level_3(cluster: &Cluster, leader: usize, expected: &Value) {
     let settings = node.settings(Client::builder()).endpoints([&node.client_address]).timeout(TIMEOUT);
     let mut archiver = settings.login("archive", &bytes(&expected["secret"])).build().expect("valid settings");
     archiver.backup().expect("the user may back up");
-    assert!(matches!(archiver.set(b"key", b""), Err(Error::Refused { status: Status::Denied, .. })));
+    assert_matches!(archiver.set(b"key", b""), Err(Error::Refused { status: Status::Denied, .. }));
     assert_eq!(node.redis().run("CONFIG GET flush-requires-admin"), Reply::texts(&["flush-requires-admin", "yes"]));
 }
 
@@ -164,7 +165,7 @@ fn assert_serves(release: &Release, mut cluster: Cluster) -> Cluster {
         .timeout(TIMEOUT);
     let mut shop = settings.login("shop", &bytes(&expected["secret"])).build().expect("valid settings");
     assert_eq!(shop.get(b"merged:counter"), Ok(Some(b"41".to_vec())));
-    assert!(matches!(shop.get(b"hinted:counter"), Err(Error::Refused { status: Status::Denied, .. })));
+    assert_matches!(shop.get(b"hinted:counter"), Err(Error::Refused { status: Status::Denied, .. }));
 
     let mut redis = cluster.nodes[leader].redis();
     assert_eq!(redis.run("CONFIG GET pop-redelivery"), Reply::texts(&["pop-redelivery", "yes"]));
@@ -247,7 +248,7 @@ fn level_2_still_pops_most_of_a_set_whose_rest_would_not_fit_into_an_entry() {
     for part in members.chunks(1_000) {
         assert_eq!(redis.run(&format!("SADD set {}", part.join(" "))), Reply::Number(1_000));
     }
-    assert!(matches!(redis.run("SPOP set 4600"), Reply::List(members) if members.len() == 4_600));
+    assert_matches!(redis.run("SPOP set 4600"), Reply::List(members) if members.len() == 4_600);
 }
 
 #[test]
@@ -389,7 +390,7 @@ fn undo_target(release: &Release) -> Cluster {
     let mut redis = cluster.nodes[0].redis();
     for place in ["merged:", "hinted:", "logged:"] {
         let script = format!("return '{place}'");
-        assert!(matches!(redis.call(&["SCRIPT", "LOAD", script.as_str()]), Ok(Reply::Text(_))));
+        assert_matches!(redis.call(&["SCRIPT", "LOAD", script.as_str()]), Ok(Reply::Text(_)));
     }
     cluster
 }

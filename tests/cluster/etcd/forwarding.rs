@@ -6,6 +6,7 @@ use crate::harness::wait_for;
 use apexkv_chaos::etcd::{decode, encode, list, number};
 use apexkv_client::MemberProgress;
 use serde_json::{Value, json};
+use std::assert_matches;
 
 #[test]
 fn a_follower_serves_every_kv_call_even_if_the_leader_has_no_etcd_port() {
@@ -142,10 +143,10 @@ fn each_node_describes_itself_and_knows_the_urls_of_the_others() {
         assert!(sizes[0] > 0 && sizes.is_sorted() && status["errors"].is_null(), "{status}");
         assert_eq!(etcd.get(node, "/version")["etcdserver"], status["version"]);
         assert!(call(&mut client, "maintenance/alarm", &json!({}))["alarms"].is_null());
-        assert!(matches!(
+        assert_matches!(
             attempt(&mut client, "maintenance/alarm", &json!({"action": "ACTIVATE", "alarm": "NOSPACE"})),
             Err((12, _))
-        ));
+        );
     }
 }
 

@@ -6,6 +6,7 @@ use crate::harness::node::TIMEOUT;
 use crate::harness::wait_for;
 use apexkv_chaos::etcd::{Error, number};
 use serde_json::json;
+use std::assert_matches;
 
 #[test]
 fn revisions_survive_the_death_of_all_nodes_until_they_are_compacted() {
@@ -43,7 +44,7 @@ fn a_stopping_node_tells_quiet_watches_how_far_they_are() {
     let written = revision(&call(&mut etcd.gateway(0), "kv/put", &pair("other", "1")));
     etcd.cluster.nodes[0].stop();
     assert!(revision(&watch.receive().expect("a progress reply")) >= written);
-    assert!(matches!(watch.receive(), Err(Error::Status { code: 14, .. })));
+    assert_matches!(watch.receive(), Err(Error::Status { code: 14, .. }));
 }
 
 #[test]

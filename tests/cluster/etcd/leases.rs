@@ -5,6 +5,7 @@ use crate::harness::node::TIMEOUT;
 use crate::harness::wait_for;
 use apexkv_chaos::etcd::{decode, list, number};
 use serde_json::{Value, json};
+use std::assert_matches;
 
 #[test]
 fn a_lease_is_granted_inspected_and_revoked_with_its_keys() {
@@ -46,10 +47,10 @@ fn a_lease_is_granted_inspected_and_revoked_with_its_keys() {
         refusal(11, "too large lease TTL")
     );
     assert_eq!(call(&mut client, "lease/grant", &json!({"TTL": 9_000_000_000_i64}))["TTL"], "9000000000");
-    assert!(matches!(
+    assert_matches!(
         attempt(&mut client, "lease/grant", &json!({"TTL": 5, "ID": -1})),
         Err((3, text)) if text.contains("positive")
-    ));
+    );
 }
 
 #[test]

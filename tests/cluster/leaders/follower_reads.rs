@@ -4,6 +4,7 @@ use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::Reply;
 use crate::harness::{Cluster, wait_for};
 use rustix::process::Signal;
+use std::assert_matches;
 
 fn own_reads(node: &Node) -> u64 {
     node.metric("follower_reads_total")
@@ -49,7 +50,7 @@ fn a_pipeline_keeps_its_order_when_the_leader_answers_a_part() {
         let replies = follower.redis().pipeline(&["GET small", "ECHO between", "GET large", "GET small"]);
         assert!(replies == ["1", "between", &large, "1"].map(Reply::text));
         let replies = follower.redis().pipeline(&["GET absent", "LLEN small", "STRLEN small"]);
-        assert!(matches!(&replies[..], [Reply::Nil, error, Reply::Number(1)] if error.is_error("WRONGTYPE")));
+        assert_matches!(&replies[..], [Reply::Nil, error, Reply::Number(1)] if error.is_error("WRONGTYPE"));
     });
     let replies = redis.pipeline(&["GET small", "SET small 2", "GET small"]);
     assert_eq!(replies, [Reply::text("1"), Reply::ok(), Reply::text("2")]);

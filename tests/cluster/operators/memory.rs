@@ -5,6 +5,7 @@ use crate::comparison::client::{client, output_of};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
+use std::assert_matches;
 
 const LIMIT_KIB: u32 = 192 << 10;
 /// Long keys fill the index with few writes.
@@ -118,7 +119,7 @@ fn the_pieces_in_a_reply_count_as_memory_of_the_command() {
     let mut redis = cluster.nodes[0].redis();
     redis.pipeline(&[format!("SET k {}", "v".repeat(1 << 20)), "SETRANGE k 0 x".to_owned()]);
     let reply = redis.run(&format!("MGET{}", " k".repeat(2_000)));
-    assert!(matches!(reply, Reply::Error(text) if text.contains("--command-memory")));
+    assert_matches!(reply, Reply::Error(text) if text.contains("--command-memory"));
     assert_eq!(redis.run(&format!("WATCH{}", " k".repeat(2_000))), Reply::ok());
     assert_eq!(redis.pipeline(&["MULTI", "DEL k", "EXEC"])[2], Reply::List(vec![Reply::Number(1)]));
 }

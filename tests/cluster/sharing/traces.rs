@@ -5,6 +5,7 @@ use crate::harness::node::TIMEOUT;
 use crate::harness::proxy_process::ProxyProcess;
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, wait_for};
+use std::assert_matches;
 
 /// Returns the audit lines of all nodes, without their addresses.
 fn lines(cluster: &Cluster) -> Vec<String> {
@@ -39,7 +40,7 @@ fn each_act_is_logged_once_with_its_user_if_it_takes_effect() {
     assert_eq!(shop.run("EVAL return(redis.call('FLUSHDB')) 0"), Reply::ok());
     let mut jobs = log_in(&proxy.address, "jobs", 3);
     let undone = "redis.call('FLUSHALL') redis.call('SELECT', 4) redis.call('GET', 'a')";
-    assert!(matches!(jobs.call(&["EVAL", undone, "0"]), Ok(Reply::Error(_))));
+    assert_matches!(jobs.call(&["EVAL", undone, "0"]), Ok(Reply::Error(_)));
     let pairs: String = (0..25_000).map(|number| format!(" {number} 1")).collect();
     assert_eq!(jobs.pipeline(&[&format!("MSET{pairs}"), "FLUSHALL"]), [Reply::ok(), Reply::ok()]);
     let mut root = log_in(follower, "root", 0);

@@ -10,6 +10,7 @@ use crate::harness::proxy::Proxy;
 use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
 use serde_json::Value;
+use std::assert_matches;
 use std::io::Write;
 use std::process::Command;
 use std::thread::{self, JoinHandle};
@@ -204,7 +205,7 @@ fn the_printed_commands_bring_back_what_a_move_has_replaced() {
     // A key of over 1 MiB is saved in several parts.
     let item = format!(" {}", "x".repeat(500));
     run_all(&mut redis, &format!("RPUSH long{}; HSET \u{1} \u{2} \u{3}", item.repeat(2_500)));
-    assert!(matches!(redis.call(&["FUNCTION", "LOAD", LIBRARY]), Ok(Reply::Text(_))));
+    assert_matches!(redis.call(&["FUNCTION", "LOAD", LIBRARY]), Ok(Reply::Text(_)));
     let (other, other_url, _) = other_server("SET text other");
     let (cluster, url, _) = other_server("PING");
     expect_move(&cluster, &format!("copy --from {original_url}"), 0, "Copied 10 keys");
@@ -298,7 +299,7 @@ fn without_consent_a_move_changes_only_the_libraries_that_it_has_loaded() {
     let (_other, url, mut redis) = other_server("PING");
     let cluster = Cluster::single(&[]);
     let load =
-        |redis: &mut Redis, code: &str| assert!(matches!(redis.call(&["FUNCTION", "LOAD", code]), Ok(Reply::Text(_))));
+        |redis: &mut Redis, code: &str| assert_matches!(redis.call(&["FUNCTION", "LOAD", code]), Ok(Reply::Text(_)));
     load(&mut cluster.nodes[0].redis(), LIBRARY);
     load(&mut redis, &LIBRARY.replace("price", "cost"));
     expect_move(&cluster, &format!("copy --from {url}"), 1, "another library named 'shop'");
@@ -327,7 +328,7 @@ fn the_last_round_copies_leased_keys_again() {
     redis.pipeline(&Vec::from_iter((0..300).map(|number| format!("DEL {number}"))));
     running.cut_over();
     assert_eq!(redis.run("DBSIZE"), Reply::Number(300));
-    assert!(matches!(redis.run("TTL 299"), Reply::Number(1..=3_600)));
+    assert_matches!(redis.run("TTL 299"), Reply::Number(1..=3_600));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! so it also tests the oracle.
 
 use apexkv_chaos::linearizability::{Answer, Call, History, Operation as Recorded, Returned, Verdict, check_within};
+use std::assert_matches;
 
 use crate::simulation::world::World;
 use crate::simulation::world::operations::{ClientAction, ClientOperation, Learned, TwoKeyTransaction, key_bytes};
@@ -128,7 +129,7 @@ fn a_history_with_one_stale_read_is_rejected() {
     let good = [&writes[..], &[operation(5, ClientAction::Get, read(3, 1))]].concat();
     assert_eq!(check_within(&history(&good), STEPS_MAX), Verdict::Linearizable);
     let stale = [&writes[..], &[operation(5, ClientAction::Get, read(2, 0))]].concat();
-    assert!(matches!(check_within(&history(&stale), STEPS_MAX), Verdict::Violation { .. }));
+    assert_matches!(check_within(&history(&stale), STEPS_MAX), Verdict::Violation { .. });
     let mixed_up = [&writes[..], &[operation(5, ClientAction::Get, read(3, 0))]].concat();
-    assert!(matches!(check_within(&history(&mixed_up), STEPS_MAX), Verdict::Violation { .. }));
+    assert_matches!(check_within(&history(&mixed_up), STEPS_MAX), Verdict::Violation { .. });
 }

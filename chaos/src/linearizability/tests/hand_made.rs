@@ -1,6 +1,7 @@
 //! Explicit example histories with their expected verdicts.
 
 use super::*;
+use std::assert_matches;
 
 #[track_caller]
 fn good(operations: &[Operation]) {
@@ -178,7 +179,7 @@ fn keys_are_checked_independently() {
     let mut wrong = operation(2, (3, 4), Call::Get, Answer::Absent);
     wrong.key = b"j".to_vec();
     let history: History = [other, wrong, operation(2, (3, 4), Call::Get, Answer::Absent)].into_iter().collect();
-    assert!(matches!(check(&history), Verdict::Violation { key, .. } if key == b"j"));
+    assert_matches!(check(&history), Verdict::Violation { key, .. } if key == b"j");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::simulated::{HistoryShape, history};
 use super::*;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use std::assert_matches;
 
 /// The histories start out linearizable. Random mutations then break about half of them.
 #[test]
@@ -137,5 +138,5 @@ fn ten_thousand_operations_of_ten_processes_are_checked_within_the_step_limit() 
     if let (Some(returned), Some(stale)) = (&mut operations[position].returned, stale) {
         returned.answer = stale;
     }
-    assert!(matches!(verdict_of(&operations), Verdict::Violation { .. }));
+    assert_matches!(verdict_of(&operations), Verdict::Violation { .. });
 }

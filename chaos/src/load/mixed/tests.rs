@@ -5,6 +5,7 @@ use crate::screen::Screen;
 use crate::stop::Stop;
 use apexkv_client::testing::MemoryNode;
 use clap::Parser;
+use std::assert_matches;
 
 #[test]
 fn a_long_run_checks_its_oldest_operations_and_keeps_recording() {
@@ -38,7 +39,7 @@ fn a_long_run_checks_its_oldest_operations_and_keeps_recording() {
     );
     let (history, counts) = record.finish();
     assert_eq!((counts.operations, counts.keys), (sets + 2, (sets + 2) * KEYS));
-    assert!(matches!(linearizability::check(&history), Verdict::Violation { .. }));
+    assert_matches!(linearizability::check(&history), Verdict::Violation { .. });
 }
 
 #[test]

@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 /// A clock in milliseconds.
 struct Clock(Instant);
@@ -70,7 +71,7 @@ fn a_late_failure_at_the_old_leader_begins_no_outage() {
 fn a_leader_that_comes_back_is_an_outage_without_a_failover() {
     let (mut tracker, clock) = with_leader();
     tracker.failed("a:1", clock.at(100), clock.at(110));
-    assert!(matches!(tracker.acknowledged("a:1", clock.at(150), clock.at(160)), Some(LeaderEvent::Back(_))));
+    assert_matches!(tracker.acknowledged("a:1", clock.at(150), clock.at(160)), Some(LeaderEvent::Back(_)));
     assert_eq!(tracker.failovers(), 0);
 }
 

@@ -9,6 +9,7 @@ use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::replies::reply::Reply;
 use crate::service::scripts::script_cache::Script;
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -91,7 +92,7 @@ fn a_result_that_repeats_a_table_of_empty_slots_is_stopped() {
     let text = "local function times(value) local list = {} for at = 1, 500 do list[at] = value end return list end \
                 return times(times({map = {unpack({}, 1, 7000)}}))";
     let stopped = run_for(Duration::from_millis(100), text);
-    assert!(matches!(stopped, Err(ScriptStop::Time)));
+    assert_matches!(stopped, Err(ScriptStop::Time));
 }
 
 #[test]
@@ -140,7 +141,7 @@ fn every_part_of_a_result_counts_against_the_memory_limit() {
         assert!(matches!(run_for(AMPLE, &text), Err(ScriptStop::Memory)), "{part}");
     }
     let list = run_for(AMPLE, "local r = {} for i = 1, 300000 do r[i] = i end return r");
-    assert!(matches!(list, Ok(Reply::Array(items)) if items.len() == 300_000));
+    assert_matches!(list, Ok(Reply::Array(items)) if items.len() == 300_000);
 }
 
 #[test]

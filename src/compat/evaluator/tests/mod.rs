@@ -13,6 +13,7 @@ use crate::storage::files::record::{Change, MAX_KEY, MAX_OPERATIONS, Operation, 
 use apexkv_client::user::User;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use std::assert_matches;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -321,10 +322,10 @@ fn a_command_that_has_waited_too_long_is_answered_and_never_runs_again() {
     assert_eq!((batch.requests.len(), batch.deadline_ms), (1, 1_000));
     evaluator.ask(pending(3, b"k", Update::Add(1), 10));
     evaluator.expire(10, &mut replies);
-    assert!(matches!(
+    assert_matches!(
         &replies[..],
         [Reply { slot: 3, outcome: Outcome::Busy(_), .. }, Reply { slot: 1, outcome: Outcome::Unknown(_), .. }]
-    ));
+    );
     replies.clear();
     evaluator.answered(batch.requests[0].slot(), &REFUSED, &mut replies);
     evaluator.expire(20, &mut replies);
@@ -333,7 +334,7 @@ fn a_command_that_has_waited_too_long_is_answered_and_never_runs_again() {
         .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 20, &mut Vec::new())
         .expect("one command runs again");
     evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
-    assert!(matches!(&replies[..], [Reply { slot: 2, outcome: Outcome::Computed { version: 9, number: 1 }, .. }]));
+    assert_matches!(&replies[..], [Reply { slot: 2, outcome: Outcome::Computed { version: 9, number: 1 }, .. }]);
     assert!(evaluator.is_idle());
 }
 
@@ -425,7 +426,7 @@ fn only_plain_decimal_numbers_are_added_to() {
     for wrong in [&b""[..], b"+1", b"01", b"-0", b" 1", b"1 ", b"1.0", b"9223372036854775808", b"\xff"] {
         assert!(matches!(add(wrong, 1), (Answer::Impossible(_), state) if state.value == wrong), "{wrong:?}");
     }
-    assert!(matches!(add(b"9223372036854775807", 1).0, Answer::Impossible(_)));
+    assert_matches!(add(b"9223372036854775807", 1).0, Answer::Impossible(_));
 }
 
 /// Moves 1 from one account to another.

@@ -6,6 +6,7 @@ use crate::evaluator::update::State;
 use crate::replica::outcome::Value;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -244,7 +245,7 @@ fn messages_leave_with_the_result_unless_they_reach_too_many() {
         })
     };
     assert_eq!(publish(5), Value::Publishing(Box::new(Value::Number(1)), vec![(b"c".to_vec(), b"m".to_vec()); 2]));
-    assert!(matches!(publish(100_000), Value::Error(text) if text.starts_with("ERR too many subscribers")));
+    assert_matches!(publish(100_000), Value::Error(text) if text.starts_with("ERR too many subscribers"));
 }
 
 #[test]
@@ -253,5 +254,5 @@ fn a_value_beyond_the_limit_is_refused() {
         result(move |keys| keys.put(b"k", Some(State { value: vec![0; bytes], life: 0 })).map(|()| Value::Null))
     };
     assert_eq!(put(100), Value::Null);
-    assert!(matches!(put(101), Value::Error(text) if text.starts_with("ERR a value is longer")));
+    assert_matches!(put(101), Value::Error(text) if text.starts_with("ERR a value is longer"));
 }

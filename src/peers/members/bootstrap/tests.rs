@@ -2,6 +2,7 @@
 //! there is always one if no node lost its disk.
 
 use super::*;
+use std::assert_matches;
 
 const IDS: [&str; 3] = ["a:1", "b:1", "c:1"];
 
@@ -226,7 +227,7 @@ fn only_the_newest_answer_of_a_peer_counts() {
     empty.answered("b:1", BootstrapReply::Empty { uuid: 2, members: members() });
     empty.answered("b:1", BootstrapReply::Silent("connection refused".to_owned()));
     empty.answered("c:1", BootstrapReply::Empty { uuid: 3, members: members() });
-    assert!(matches!(empty.step(), BootstrapStep::Wait(_)));
+    assert_matches!(empty.step(), BootstrapStep::Wait(_));
 }
 
 #[test]
@@ -235,7 +236,7 @@ fn a_copied_data_directory_prevents_bootstrap() {
     let mut empty = EmptyNode::new(own, members(), 9);
     empty.answered("b:1", BootstrapReply::Empty { uuid: 1, members: members() });
     empty.answered("c:1", BootstrapReply::Empty { uuid: 3, members: members() });
-    assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
+    assert_matches!(empty.step(), BootstrapStep::Mismatch(_));
 }
 
 #[test]
@@ -251,7 +252,7 @@ fn records_of_two_clusters_are_a_mismatch() {
     empty.answered("unnamed:1", BootstrapReply::Outside("it runs".to_owned()));
     assert_eq!(empty.step(), BootstrapStep::Adopt(invitation(4)));
     empty.answered("unnamed:1", BootstrapReply::Member(invitation(5)));
-    assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
+    assert_matches!(empty.step(), BootstrapStep::Mismatch(_));
 }
 
 #[test]
@@ -263,7 +264,7 @@ fn a_record_that_gives_this_node_another_uuid_is_not_adopted() {
         "b:1",
         BootstrapReply::Member(Box::new(Invitation::founded(BootstrapRecord { cluster: 4, members }))),
     );
-    assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
+    assert_matches!(empty.step(), BootstrapStep::Mismatch(_));
 }
 
 #[test]
@@ -273,7 +274,7 @@ fn ten_nodes_cannot_bootstrap_a_cluster() {
     for (id, uuid) in ids.iter().zip(100..) {
         empty.answered(id, BootstrapReply::Empty { uuid, members: ids.clone() });
     }
-    assert!(matches!(empty.step(), BootstrapStep::Mismatch(text) if text.contains("at most 9")));
+    assert_matches!(empty.step(), BootstrapStep::Mismatch(text) if text.contains("at most 9"));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::*;
 use crate::peers::wire::handshake::LinkClass;
 use crate::peers::wire::handshake::bare_hello;
 use crate::storage::recovery::directory::Identity;
+use std::assert_matches;
 
 fn entry(term: u64, index: u64) -> EntryId {
     EntryId { term, index }
@@ -39,7 +40,7 @@ fn a_restarted_or_new_peer_is_accepted() {
 #[test]
 fn another_uuid_is_a_lost_disk() {
     let wiped = Hello { uuid: 50, ..hello() };
-    assert!(matches!(verdict(mark(), &wiped), Err(IdentityError::LostDisk { now: 50, joined: 12, .. })));
+    assert_matches!(verdict(mark(), &wiped), Err(IdentityError::LostDisk { now: 50, joined: 12, .. }));
     let wiped_and_empty = Hello { cluster: 0, ..wiped };
     assert!(
         matches!(verdict(mark(), &wiped_and_empty), Err(IdentityError::LostDisk { .. })),
@@ -57,7 +58,7 @@ fn a_lower_boot_or_another_process_of_the_same_boot_is_an_old_copy() {
 #[test]
 fn a_durable_term_below_one_seen_is_a_rollback() {
     let back = Hello { boot: 9, term: 4, last: entry(4, 90), ..hello() };
-    assert!(matches!(verdict(mark(), &back), Err(IdentityError::RolledBack { .. })));
+    assert_matches!(verdict(mark(), &back), Err(IdentityError::RolledBack { .. }));
 }
 
 #[test]
@@ -87,7 +88,7 @@ fn an_old_entry_acknowledged_in_a_new_term_is_no_rollback() {
 #[test]
 fn a_peer_that_has_not_stored_its_record_waits() {
     let waiting = Hello { cluster: 0, term: 0, last: entry(0, 0), ..hello() };
-    assert!(matches!(verdict(Watermark::new(12), &waiting), Err(IdentityError::Unfounded { .. })));
+    assert_matches!(verdict(Watermark::new(12), &waiting), Err(IdentityError::Unfounded { .. }));
 }
 
 #[test]

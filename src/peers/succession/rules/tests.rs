@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 const OTHER: u128 = 7;
 const RESTORED: Note = Note::RestoredFrom { cluster: OTHER, base: 100 };
@@ -81,7 +82,7 @@ fn an_untrusted_node_only_raises_the_problem() {
         let mut node = Succession::new(start(&[], 1));
         node.meet(Meeting { is_trusted: false, ..successor() }, has_leader, 0);
         assert!(node.notes().is_empty());
-        assert!(matches!(node.conflict(0), Some(Conflict::Unresolved(_))));
+        assert_matches!(node.conflict(0), Some(Conflict::Unresolved(_)));
     }
 }
 

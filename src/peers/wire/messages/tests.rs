@@ -1,5 +1,6 @@
 //! Frames round-trip. Truncated, modified and random frames are refused, and no input causes a panic.
 
+use std::assert_matches;
 use std::io::Cursor;
 
 use proptest::prelude::*;
@@ -212,7 +213,7 @@ fn an_announced_length_reserves_nothing() {
 fn records_before_the_handshake_are_refused() {
     let (envelope, records) = append(4, EntryId::default(), &[1]);
     let bytes = bytes_of(&envelope, &records);
-    assert!(matches!(frame::read_head(&mut Cursor::new(&bytes[..frame::PREFIX_BYTES])), Err(Error::Protocol(_))));
+    assert_matches!(frame::read_head(&mut Cursor::new(&bytes[..frame::PREFIX_BYTES])), Err(Error::Protocol(_)));
 }
 
 #[test]

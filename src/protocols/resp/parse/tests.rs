@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 const LIMIT: usize = 100;
 
@@ -49,9 +50,9 @@ fn an_array_of_many_arguments_is_read_once() {
     let mut progress = ParseProgress::default();
     // Byte by byte: if each call started from the beginning, this would take hours.
     for end in 0..bytes.len() {
-        assert!(matches!(split(&bytes[..end], &mut progress, LIMIT), Split::Incomplete(_)));
+        assert_matches!(split(&bytes[..end], &mut progress, LIMIT), Split::Incomplete(_));
     }
-    assert!(matches!(split(&bytes, &mut progress, LIMIT), Split::Args(args, _) if args.len() == count));
+    assert_matches!(split(&bytes, &mut progress, LIMIT), Split::Args(args, _) if args.len() == count);
 }
 
 #[test]
@@ -103,7 +104,7 @@ fn a_built_request_equals_the_parsed_one() {
 #[test]
 fn a_request_may_fill_a_log_entry() {
     let announce = |mib: usize| format!("*2\r\n$1\r\nk\r\n${}\r\n", mib << 20).into_bytes();
-    assert!(matches!(split(&announce(79), &mut ParseProgress::default(), usize::MAX), Split::Incomplete(_)));
+    assert_matches!(split(&announce(79), &mut ParseProgress::default(), usize::MAX), Split::Incomplete(_));
     let refusal = Split::Fault("a request has at most 80 MiB; split it".into());
     assert_eq!(split(&announce(80), &mut ParseProgress::default(), usize::MAX), refusal);
 }

@@ -1,6 +1,7 @@
 use super::*;
 use crate::protocols::resp::parse::request_of;
 use crate::service::budgets::memory::ClientMemory;
+use std::assert_matches;
 
 /// Queues `count` copies of a command, on a node with `total` bytes for clients.
 fn queue(total: usize, count: usize, args: &[&[u8]]) -> Result<(), Stop> {
@@ -20,5 +21,5 @@ fn a_transaction_is_limited_by_memory_alone() {
     assert!(queue(256 << 20, 40_000, &[b"SET", &[0; 20], &[0; 1 << 10]]).is_ok());
     // These have 0.6 MB as they arrive, and 1.4 MB with the positions of their arguments.
     let refused = queue(4 << 20, 100, &[&b""[..]; 1_000]);
-    assert!(matches!(refused, Err(Stop::Abort(fault)) if fault.text.contains("at most 1 MiB")));
+    assert_matches!(refused, Err(Stop::Abort(fault)) if fault.text.contains("at most 1 MiB"));
 }

@@ -7,6 +7,7 @@ use crate::replica::controller::departures::PublishedDepartures;
 use crate::replica::event::{Event, MembershipRequest};
 use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
 use crate::runtime::mailbox::bounded;
+use std::assert_matches;
 
 #[test]
 fn a_node_that_replies_immediately_has_caught_up_however_short_the_election_timeout_is() {
@@ -80,7 +81,7 @@ fn clients_write_while_a_successor_catches_up_and_after_it_has_failed() {
 
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 500);
-    assert!(matches!(transfer(&mut leading), CommandVerdict::HandOver(Some(THIRD), _)));
+    assert_matches!(transfer(&mut leading), CommandVerdict::HandOver(Some(THIRD), _));
     follow(&mut leading, last, 500);
     assert_eq!(leading.successors, [THIRD], "node 3 was sent TimeoutNow, but does not take over");
     let verdict = transfer(&mut leading);
@@ -89,7 +90,7 @@ fn clients_write_while_a_successor_catches_up_and_after_it_has_failed() {
 
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 5_000);
-    assert!(matches!(transfer(&mut leading), CommandVerdict::HandOver(Some(THIRD), _)));
+    assert_matches!(transfer(&mut leading), CommandVerdict::HandOver(Some(THIRD), _));
 }
 
 /// Node 3 is dead, and a new leader has not noticed that yet. Removing node 2 would leave the cluster without a quorum.
@@ -159,7 +160,7 @@ fn a_removal_that_was_refused_during_its_drain_is_not_carried_out_later() {
     let command = MembershipCommand::Remove { member: SECOND, accepts_less: true };
     execute(&mut leading, command.clone());
     leading.pass(1_000);
-    assert!(matches!(execute(&mut leading, command), CommandVerdict::Refused(_)));
+    assert_matches!(execute(&mut leading, command), CommandVerdict::Refused(_));
     leading.node.replica.note_drained(|_| true);
     assert_eq!(voters_after(&mut leading, 1_000), 3);
 }

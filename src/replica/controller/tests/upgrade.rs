@@ -11,6 +11,7 @@ use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
 use crate::replica::reads::ReadIndexQueue;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::membership::Membership;
+use std::assert_matches;
 use std::sync::Arc;
 
 /// A leader whose log holds only its no-op. Node 2 supports level 4. Node 3 replies to heartbeats, but has sent no
@@ -208,6 +209,6 @@ fn client_threads_see_the_level_as_soon_as_the_upgrade_is_reported() {
     let (answer, verdict) = bounded(1);
     queue.push_control(Control::Upgrade(answer));
     leading.node.replica.handle(Event::Reads(Arc::clone(&queue)));
-    assert!(matches!(verdict.try_recv(), Ok(Ok(CommandVerdict::Done(_)))));
+    assert_matches!(verdict.try_recv(), Ok(Ok(CommandVerdict::Done(_))));
     assert_eq!(queue.level(), 4);
 }

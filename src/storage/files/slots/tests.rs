@@ -4,6 +4,7 @@
 use super::*;
 use crate::storage::disk::real::RealDisk;
 use crate::storage::disk::simulated::{CrashPolicy, Errno, OperationKind, SimulatedDisk};
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 const NAME: &str = "hardstate";
@@ -168,10 +169,10 @@ fn after_a_failed_sync_writes_fail_and_the_cache_is_not_trusted() {
     for capacity in CAPACITIES {
         let (device, mut slots) = machine(1, capacity, 4);
         device.fail_at(OperationKind::Sync, 1, Errno::IO);
-        assert!(matches!(
+        assert_matches!(
             slots.write(&payload(5, capacity)),
             Err(Error::Io { source, .. }) if source.raw_os_error() == Some(5)
-        ));
+        );
         let error = slots.write(&payload(5, capacity)).expect_err("an earlier write failed").to_string();
         assert!(error.contains("an earlier write failed"), "{error}");
         device.kill();
@@ -241,7 +242,7 @@ fn a_pair_that_lost_its_writes_is_refused() {
     for area in [1_usize, 3] {
         device.overwrite(NAME, area as u64 * 4096, &old[area * 4096..(area + 1) * 4096]).expect("there");
     }
-    assert!(matches!(reopen(&device), Err(Error::Corrupt { offset: 4096, .. })));
+    assert_matches!(reopen(&device), Err(Error::Corrupt { offset: 4096, .. }));
 }
 
 #[test]
@@ -249,7 +250,7 @@ fn copies_of_one_generation_that_differ_are_refused() {
     let (device, slots) = machine(1, 100, 4);
     let forged = encode(&slots.id, 2, slots.generation, 100, b"something else");
     device.overwrite(NAME, 2 * 4096, &forged).expect("there");
-    assert!(matches!(reopen(&device), Err(Error::Corrupt { offset: 8192, .. })));
+    assert_matches!(reopen(&device), Err(Error::Corrupt { offset: 8192, .. }));
 }
 
 #[test]
@@ -281,7 +282,7 @@ fn a_truncated_or_extended_file_is_refused() {
         }
     }
     let device = SimulatedDisk::new(1);
-    assert!(matches!(reopen(&device), Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound));
+    assert_matches!(reopen(&device), Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound);
 }
 
 #[test]
@@ -306,7 +307,7 @@ fn on_a_full_disk_creating_fails_and_an_existing_file_is_still_writable() {
     device.set_free_bytes(Some(1000));
     slots.write(&payload(2, 3000)).expect("needs no new space");
     let error = SlotFile::create(&device.boot(), "identity", 100, b"").expect_err("the disk is full");
-    assert!(matches!(error, Error::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull));
+    assert_matches!(error, Error::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull);
     device.set_free_bytes(None);
     SlotFile::create(&device.boot(), "identity", 100, b"").expect("an unfinished file is replaced");
 }

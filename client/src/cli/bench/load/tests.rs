@@ -1,5 +1,6 @@
 use super::super::options::tests::options;
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn the_key_number_fills_the_key() {
@@ -39,7 +40,7 @@ fn txn_writes_consecutive_keys_and_incr_uses_one_counter() {
 fn a_key_size_too_small_for_the_numbers_is_refused() {
     let load = |keys, key_size| RequestGenerator::new(&options(&["--keys", keys, "--key-size", key_size]));
     assert!(load("1000", "9").is_ok());
-    assert!(matches!(load("1001", "9"), Err(Error::Usage(reason)) if reason.contains("10 to")));
+    assert_matches!(load("1001", "9"), Err(Error::Usage(reason)) if reason.contains("10 to"));
     assert!(load("1", "7").is_ok());
     assert!(load("1", "2MiB").is_err());
 }

@@ -9,6 +9,7 @@ use crate::service::replies::chunks::fixture::{collect, streamer};
 use crate::storage::files::record;
 use crate::storage::files::reserved::user_key;
 use apexkv_client::user::{Grant, User};
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 fn range(key: &str, end: &str) -> RangeRequest {
@@ -174,7 +175,7 @@ fn a_lock_that_ends_between_two_guarded_entries_voids_the_second() {
     node.batch();
     node.commit();
     node.direct(&[Operation::Delete { key: b"lock" }]);
-    assert!(matches!(node.commit(), Some(Outcome::Refused { .. })));
+    assert_matches!(node.commit(), Some(Outcome::Refused { .. }));
     node.settle();
     assert_eq!([0, 1].map(|at| node.txn_response(&requests[at], &pending[at]).succeeded), [true, false]);
 }
@@ -199,7 +200,7 @@ fn direct_writes_to_a_lock_do_not_starve_a_guarded_put() {
     for _ in 0..2 {
         node.batch();
         node.set("lock", "");
-        assert!(matches!(node.commit(), Some(Outcome::Refused { .. })));
+        assert_matches!(node.commit(), Some(Outcome::Refused { .. }));
     }
     let rows = node.scheduler().reservations.rows();
     let reserved: Vec<&[u8]> = rows.iter().flat_map(|row| row.keys.iter()).map(|key| &**key).collect();
@@ -217,10 +218,10 @@ fn a_key_that_enters_a_range_before_the_entry_counts_for_deletes_and_compares() 
     node.batch();
     node.set("k2", "");
     node.settle();
-    assert!(matches!(
+    assert_matches!(
         node.response(&request, &pending),
         Ok(Response::ResponseDeleteRange(DeleteRangeResponse { deleted: 2, .. }))
-    ));
+    );
 
     let request = txn(is_absent("k", "l"), vec![put("other")], Vec::new());
     let pending = node.start(&request);
