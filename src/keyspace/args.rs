@@ -113,7 +113,9 @@ impl<'a> Args<'a> {
 
     /// Returns a copy with other wire bytes. Its arguments can be read only if these equal the original ones.
     pub(crate) fn with_wire(&self, wire: Vec<u8>) -> Args<'static> {
-        Args { wire: wire.into(), spans: self.spans.clone(), script: self.script.clone(), database: self.database }
+        // `clone` would round the capacity up.
+        let spans = Spans::from(self.spans.as_slice());
+        Args { wire: wire.into(), spans, script: self.script.clone(), database: self.database }
     }
 
     fn slice(&self, span: &Range<u32>) -> &[u8] {

@@ -42,3 +42,12 @@ fn an_argument_that_is_too_long_or_not_text_names_no_option() {
     assert_eq!(rest.option().as_deref(), Some(""));
     assert_eq!(rest.option().as_deref(), Some(&*"X".repeat(KEYWORD_BYTES_MAX)));
 }
+
+#[test]
+fn a_copy_allocates_no_more_than_is_counted() {
+    for count in 1..100 {
+        let copy = Args::from_parts(&vec![b"word"; count]).to_static();
+        let spans = if copy.spans.spilled() { copy.spans.capacity() * size_of::<Range<u32>>() } else { 0 };
+        assert_eq!(copy.heap_bytes(), copy.wire.len() + spans, "{count} arguments");
+    }
+}
