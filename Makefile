@@ -162,8 +162,9 @@ build-guided: python $(if $(NEW),,bench-build)
 	@CARGO='$(CARGO)' python3 -B tests/bench/guided.py --new $(or $(NEW),$(BIN)) --server $(BIN)/apexkv --profdata '$(PROFDATA)' \
 	--scratch-in $(SCRATCH)
 
+HAS_PYTHON := python3 -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null
 python:
-	@python3 -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { echo 'make: the tests need python3, 3.14 or later' >&2; exit 1; }
+	@$(HAS_PYTHON) || { echo 'make: this needs python3, 3.14 or later' >&2; exit 1; }
 
 # A first build of the tests is much quicker without the means for a quick second one. tests/builds.py has the incremental builds.
 TESTING := test sim lint doc bless fulldisk root-test upgrade-test sanitize-quick troubleshooting-test
@@ -268,9 +269,7 @@ ifneq ($(strip $(ARGS)),)
 bench: $(if $(NEW),,build)
 	@$(NATIVE_BIN)/apexkv-chaos with-cluster --scratch-in $(SCRATCH) -- $(NATIVE_BIN)/apexkv-client bench $(ARGS)
 else
-bench: $(if $(NEW),,bench-build)
-	@command -v python3 >/dev/null || { echo 'make: the table needs python3; one measurement does not: make bench ARGS="--workload set"' >&2; \
-	exit 1; }
+bench: python $(if $(NEW),,bench-build)
 	@python3 -B tests/bench/table.py --bin $(NATIVE_BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
 endif
 
@@ -387,8 +386,7 @@ bench-stability: $(if $(NEW),,build)
 
 # Up to so many keys.
 KEYS_MAX ?= 1000000
-growth: $(if $(NEW),,build)
-	@command -v python3 >/dev/null || { echo 'make: growth needs python3' >&2; exit 1; }
+growth: python $(if $(NEW),,build)
 	@python3 -B tests/bench/growth.py --bin $(NATIVE_BIN) --scratch-in $(SCRATCH) --runs $(RUNS) --seconds $(or $(SECONDS),3) \
 	--keys-max $(KEYS_MAX) $(ARGS)
 
@@ -599,9 +597,9 @@ x86-host:
 	@test "$$(uname -m)" = x86_64 || { echo 'make: this needs an x86-64 machine; make deb packs for this machine' >&2; exit 1; }
 
 build-fastest: build
-	@if [ -n '$(PROFDATA)' ] && command -v python3 >/dev/null; then $(MAKE) --no-print-directory build-guided || \
+	@if [ -n '$(PROFDATA)' ] && $(HAS_PYTHON); then $(MAKE) --no-print-directory build-guided || \
 	{ echo 'make: the guided build has failed, so the package gets the plain server' >&2; $(MAKE) --no-print-directory build; }; \
-	else echo 'make: with python3 and `rustup component add llvm-tools`, the package would get a faster server' >&2; fi
+	else echo 'make: with Python 3.14 and `rustup component add llvm-tools`, the package would get a faster server' >&2; fi
 
 # The programs for aarch64. ARM=DIR names ready ones, and ARM_CARGO the cargo of another toolchain.
 ARM_TARGET := aarch64-unknown-linux-gnu

@@ -84,7 +84,11 @@ fn patch_lua() -> Result<(), Box<dyn Error>> {
     preprocess_lua(&lua)?;
     let mut build = cc::Build::new();
     if !build.is_flag_supported(C_STANDARD)? {
-        return Err("the C compiler does not know C23; install GCC 16, or name another compiler in CC".into());
+        let compiler = build.try_get_compiler()?.path().display().to_string();
+        let variable = format!("CC_{}", env::var("TARGET")?.replace('-', "_"));
+        return Err(
+            format!("{compiler} does not know C23; name a newer compiler, such as GCC 16, in {variable}").into()
+        );
     }
     build.flag(C_STANDARD);
     for Patch { original, wrapper, edits } in PATCHES {

@@ -222,7 +222,7 @@ def servers(options: argparse.Namespace, rows: Mapping[str, Row]) -> str:
         remedies[options.etcd_load] = "install Go and golang-etcd-server-dev; make builds it then. Or give --without etcd"
         versions["etcd"] = options.etcd
     if any(row.setup is Setup.SLOW_SYNC for row in rows.values()):
-        remedies["cc"] = "apt-get install gcc"
+        remedies["cc"] = "install GCC 16"
     require_programs(remedies)
     return ", ".join(f"{name} {version(program)}" for name, program in versions.items())
 

@@ -30,8 +30,7 @@ fn the_wire_protocol_holds_byte_by_byte_for_a_client_in_python() {
         .args([&leader.client_address, &follower.client_address])
         .arg(&leader.data)
         .output();
-    let run =
-        run.unwrap_or_else(|error| panic!("this test needs python3 (3.8 or later, no packages) on the PATH: {error}"));
+    let run = run.unwrap_or_else(|error| panic!("this test needs python3 on the PATH: {error}"));
     let (stdout, stderr) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     assert!(run.status.success(), "{}\n{stdout}{stderr}", run.status);
     assert_eq!(stdout.lines().filter(|line| line.starts_with("ok ")).count(), stdout.lines().count(), "{stdout}");

@@ -69,8 +69,7 @@ fn a_cluster_with_tls_serves_and_survives_its_leader_and_python_agrees() {
         .args([folder.join("ca.pem"), folder.join("root.secret")])
         .args([address, &admin])
         .output();
-    let run =
-        run.unwrap_or_else(|error| panic!("this test needs python3 (3.8 or later, no packages) on the PATH: {error}"));
+    let run = run.unwrap_or_else(|error| panic!("this test needs python3 on the PATH: {error}"));
     assert!(run.status.success(), "{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     for port in ["client", "admin"] {
         let start = format!("{port} port: the TLS handshake with 127.0.0.1:");

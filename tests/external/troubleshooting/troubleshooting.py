@@ -61,7 +61,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=AILMENTS, default=list(AILMENTS), metavar="NAME", help=", ".join(AILMENTS))
     parser.add_argument("--verbose", action="store_true", help="print the output of `status` for each failure")
     arguments = parser.parse_args()
-    require_programs({"promtool": "apt-get install prometheus", "cc": "apt-get install gcc", "openssl": "apt-get install openssl"})
+    require_programs({"promtool": "apt-get install prometheus", "cc": "install GCC 16", "openssl": "apt-get install openssl"})
     check_coverage()
     failed = []
     for name in arguments.only:
