@@ -25,10 +25,11 @@ done
 # The tests delete all keys, so they must not run against another server that has the port.
 grep -q '^ready' node.log || { cat node.log >&2; echo 'redis-py.sh: the node has not started; PORT=N chooses other ports' >&2; exit 1; }
 url=redis://127.0.0.1:$((port + 1000))/0
+python=$PWD/venv/bin/python
 cd "redis-$version"
 status=0
 for protocol in 3 2; do
-  PYTHONPATH=$here/redis-py ../venv/bin/python -B -m pytest -q -p apexkv_plugin tests/test_commands.py tests/test_hash.py \
+  PYTHONPATH=$here/redis-py "$python" -B -m pytest -q -p apexkv_plugin tests/test_commands.py tests/test_hash.py \
     tests/test_lock.py tests/test_pipeline.py tests/test_scripting.py tests/test_encoding.py tests/test_cache.py::TestCache \
     --redis-url "$url" --redis-mod-url "$url" --protocol $protocol \
     --timeout 20 --tb=line --disable-warnings -m 'not redismod and not onlycluster and not ssl' "$@" || status=1
