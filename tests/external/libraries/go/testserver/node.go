@@ -9,12 +9,18 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"testing"
 )
+
+// runningTest has the methods of testing.TB that are needed here. Kubernetes passes a smaller interface of its own.
+type runningTest interface {
+	Cleanup(func())
+	Fatal(args ...any)
+	TempDir() string
+}
 
 // ServerUnderTest starts the program in APEXKV_SERVER, and returns its endpoint. Without that variable, the tests keep
 // the etcd that they have started.
-func ServerUnderTest(t testing.TB, etcd []string) []string {
+func ServerUnderTest(t runningTest, etcd []string) []string {
 	program := os.Getenv("APEXKV_SERVER")
 	if program == "" {
 		return etcd
@@ -45,7 +51,7 @@ func ServerUnderTest(t testing.TB, etcd []string) []string {
 	return nil
 }
 
-func freeAddresses(t testing.TB, count int) []string {
+func freeAddresses(t runningTest, count int) []string {
 	var addresses []string
 	for range count {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
