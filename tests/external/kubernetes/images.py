@@ -35,7 +35,9 @@ def load(image: str, *names: str) -> None:
 
 
 def add_libraries(root: Path, program: Path) -> None:
-    output(["cp", "--dereference", "--parents", *re.findall(r"/\S+", output(["ldd", program])), root])
+    # A compiler's own libgcc_s may lie in a folder that the image's loader does not search.
+    libraries = output(["env", "LD_LIBRARY_PATH=/lib/x86_64-linux-gnu", "ldd", program])
+    output(["cp", "--dereference", "--parents", *re.findall(r"/\S+", libraries), root])
 
 
 def add_program(root: Path, program: Path) -> None:

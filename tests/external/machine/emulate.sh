@@ -13,7 +13,8 @@ cp "$programs/apexkv" "$programs/apexkv-client" "$rig/bin"
 if [ "$part" = package ]; then
   cp "$package" "$rig/apexkv.deb"
 fi
-ldd "$programs/apexkv" | grep -o '/[^ ]*' | xargs cp -L --parents -t "$rig/libraries"
+# A compiler's own libgcc_s may lie in a folder that the image's loader does not search.
+LD_LIBRARY_PATH=/lib/x86_64-linux-gnu ldd "$programs/apexkv" | grep -o '/[^ ]*' | xargs cp -L --parents -t "$rig/libraries"
 mke2fs -q -t ext4 -d "$rig" "$work/rig.img" 1G > /dev/null
 
 usr=$disk/qemu/usr
