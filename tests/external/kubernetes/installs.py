@@ -152,7 +152,7 @@ def single(release: Release) -> None:
 def issue_certificates(release: Release) -> None:
     """Stands in for cert-manager."""
     request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90"
-    release.sh(f"{request} -subj /CN=CA -keyout ca.key -out ca.crt")
+    release.sh(f"{request} -subj /CN=CA -addext keyUsage=keyCertSign -keyout ca.key -out ca.crt")
     for certificate in release.get("certificates")["items"]:
         spec = certificate["spec"]
         if spec.get("isCA"):
