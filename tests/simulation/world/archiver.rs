@@ -10,11 +10,15 @@ use apexkv::storage::files::reserved::split_element;
 use apexkv_client::archive::{ChangeReader, Frame, file_header};
 
 use crate::simulation::oracles::model::{Model, ops};
+use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::random::Random;
 use crate::simulation::world::World;
 use crate::simulation::world::process::is_shortage;
 
 const CLUSTER: u128 = 1;
+/// The pause after a failed base doubles between these, as in the client's archiver.
+const BASE_PAUSE_MIN: Time = 250 * MILLISECOND;
+const BASE_PAUSE_MAX: Time = 300 * SECOND;
 
 pub(crate) struct Archiver {
     /// Of its own, so that the rest of a run does not depend on the checks.
@@ -27,6 +31,9 @@ pub(crate) struct Archiver {
     /// The index and the records of the last complete base since then.
     base: Option<(u64, Vec<u8>)>,
     running: Option<RunningBase>,
+    /// When the next base may begin, and the pause if that base fails.
+    next_base: Time,
+    base_pause: Time,
     /// Whether any node has been allowed to give up entries.
     pub(super) may_have_gap: bool,
 }
@@ -49,8 +56,21 @@ impl Archiver {
             changes: file_header(CLUSTER),
             base: None,
             running: None,
+            next_base: 0,
+            base_pause: BASE_PAUSE_MIN,
             may_have_gap: false,
         }
+    }
+
+    /// A base keeps the leader's files from being merged. Without pauses, failing bases would do so for ever.
+    fn postpone_base(&mut self, now: Time) {
+        self.next_base = now + self.base_pause;
+        self.base_pause = (2 * self.base_pause).min(BASE_PAUSE_MAX);
+    }
+
+    fn forget_archive(&mut self) {
+        let Archiver { next_base, base_pause, .. } = *self;
+        *self = Archiver { next_base, base_pause, may_have_gap: true, ..Archiver::new(self.random.number()) };
     }
 
     fn append(&mut self, frame: &Frame, records: &[u8]) {
@@ -133,7 +153,8 @@ impl World {
         {
             return;
         }
-        if archiver.running.is_none() && (archiver.base.is_none() || archiver.random.per_mille(20)) {
+        let may_begin_base = archiver.running.is_none() && self.now >= archiver.next_base;
+        if may_begin_base && (archiver.base.is_none() || archiver.random.per_mille(20)) {
             let state = replica.log.state_at(&replica.applier);
             archiver.position.get_or_insert(state.last);
             let index = state.last.index;
@@ -141,13 +162,13 @@ impl World {
             archiver.running =
                 Some(RunningBase { node, incarnation: process.incarnation, index, reader, records: Vec::new() });
         }
-        let position = archiver.position.expect("a base has begun");
+        let Some(position) = archiver.position else { return };
         let changes = match replica.log.changes_after(&replica.applier, position, archiver.random.spread((1, 1 << 22)))
         {
             Ok(changes) => changes,
             Err(reason) => {
                 assert!(reason == NoChanges::Gap && archiver.may_have_gap, "{reason:?} at {node} after {position}");
-                *archiver = Archiver { may_have_gap: true, ..Archiver::new(archiver.random.number()) };
+                archiver.forget_archive();
                 return;
             }
         };
@@ -183,6 +204,7 @@ impl World {
         let read = self.archiver.random.per_mille(100).then(|| base.reader.read(budget, &mut base.records));
         if matches!(&read, Some(Err(error)) if is_shortage(error)) {
             self.counts.pins_revoked += 1;
+            self.archiver.postpone_base(self.now);
             return;
         }
         if read.is_none_or(|read| read.expect("the disk works") > 0) {
@@ -195,5 +217,6 @@ impl World {
             assert_eq!(live.get(key), Some(&record.id.index), "the base {} holds a dead record", base.index);
         }
         self.archiver.base = Some((base.index, base.records));
+        self.archiver.base_pause = BASE_PAUSE_MIN;
     }
 }
