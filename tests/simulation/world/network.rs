@@ -549,7 +549,14 @@ impl World {
         if let Some(message) = decode_read_lease(&frame) {
             return self.read_lease_message_arrives(number_of(from), to, message);
         }
-        let LinkFrame::Message { envelope, records } = decode(frame) else { return };
+        let LinkFrame::Message { mut envelope, records } = decode(frame) else { return };
+        // This index ends with its process, and a real link delivers nothing from a process that has been replaced.
+        // The leader would take a lost append up to that index for received, and never resend it.
+        if let Message::HeartbeatReply { verified, .. } = &mut envelope.message
+            && incarnation != self.members[from].incarnations
+        {
+            *verified = 0;
+        }
         self.counts.repeated += 1;
         self.members[to].running().registry.inbox().message(Incoming { envelope, records });
         self.wake_soon(to);
