@@ -15,7 +15,7 @@ const ROUND_TRIPS_PER_ELECTION: u32 = 4;
 struct MeasuredLink {
     samples: VecDeque<u32>,
     is_down: bool,
-    /// The peer has timed out as the leader, and has sent nothing since.
+    /// The peer has timed out as the leader, and has neither sent a message nor opened a link since.
     is_silent: bool,
 }
 

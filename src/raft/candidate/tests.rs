@@ -63,3 +63,22 @@ fn a_pre_vote_that_falls_due_while_a_term_is_stored_is_repeated_soon() {
     assert!(node.is_storing());
     assert!(node.ticks_to_deadline() <= RETRY_TICKS_MAX);
 }
+
+#[test]
+fn the_round_trip_to_a_silent_leader_counts_again_once_its_link_opens() {
+    let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
+    let hard_state = HardState { term: 1, vote: None };
+    let recovered = Recovered { hard_state, outline: LogTerms::new(EntryId::default(), config), commit: 0 };
+    let mut node = Node::new(NodeId(1), Settings::default(), 7, recovered);
+    let leader = NodeId(2);
+    let heartbeat = Message::Heartbeat { commit: 0, round: 0 };
+    node.step(Envelope { from: leader, to: NodeId(1), term: 1, message: heartbeat }, true);
+    node.record_round_trip(leader, 300);
+    node.record_round_trip(leader, 300);
+
+    node.tick(2 * node.settings.election_ticks);
+    assert_eq!(node.round_trip(leader), 0);
+    node.link_down(leader);
+    node.link_up(leader, true);
+    assert_eq!(node.round_trip(leader), 300);
+}

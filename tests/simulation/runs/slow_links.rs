@@ -89,11 +89,21 @@ fn fail_over_in_few_terms(seed: u64) {
         assert!(second.term <= first.term + 2, "{second:?} with round trips of {round_trip_ms} ms");
         assert!(second.took < 8 * round_trip_ms * MILLISECOND, "{second:?} with round trips of {round_trip_ms} ms");
 
+        check_links_are_measured(&world);
         world.inject(Fault::Pause { node: second.leader, time: FOREVER });
         let third = elect(&mut world, second.term);
         assert!(third.term <= second.term + 2, "{third:?} with round trips of {round_trip_ms} ms");
         assert!(third.took < 15 * round_trip_ms * MILLISECOND, "{third:?} with round trips of {round_trip_ms} ms");
         world.check_history();
+    }
+}
+
+/// Followers exchange no messages, but their next election needs the round trips between them.
+fn check_links_are_measured(world: &World) {
+    for node in 0..world.members.len() {
+        for peer in (0..world.members.len()).filter(|peer| *peer != node) {
+            assert!(core(world, node).round_trip(number_of(peer)) > 0, "{node} ignores its link to {peer}");
+        }
     }
 }
 
