@@ -1,5 +1,8 @@
 //! Faults stay in place. Once the stats have settled, as many voters die as any node's margin allows, and a plain write
-//! must still commit. A cluster that already reports full disks and refuses that write promises nothing.
+//! must still commit. A cluster that already reports full disks and refuses that write promises nothing. If the next
+//! segment fills a disk that is needed, the cluster must report that, and must still commit deletes.
+
+use apexkv::raft::NodeId;
 
 use crate::simulation::faults::full::FOREVER;
 use crate::simulation::plan::{Death, Fault, MILLISECOND, Plan, Release, SECOND, ScarcityPlan, Time};
@@ -59,6 +62,15 @@ fn has_full_leader(world: &World) -> bool {
     world.leader().is_some_and(|leader| world.members[leader].running().position.latest().no_room.is_some())
 }
 
+/// Whether all these voters still admit producers, but the next segment takes one of them into its headroom. The no-op of
+/// a new leader may begin that segment.
+fn is_one_segment_from_full(world: &World, voters: &[NodeId]) -> bool {
+    let processes = voters.iter().filter_map(|voter| world.members[position_of(*voter)].process.as_ref());
+    let disks: Vec<_> = processes.map(|process| process.replica().disk_figures()).collect();
+    let admit_producers = disks.iter().all(|disk| !disk.refuses_producers);
+    admit_producers && disks.iter().any(|disk| disk.distance < world.plan.segment_bytes)
+}
+
 /// Begins with the node `first`, if that is a voter.
 fn kill_spare_voters(world: &mut World, first: Option<usize>) {
     let margins = (0..world.members.len()).filter_map(|node| Some((node, world.margin_at(node)?)));
@@ -80,12 +92,18 @@ fn kill_spare_voters(world: &mut World, first: Option<usize>) {
         world.members[victim].gone = true;
         victims.push(victim);
     }
+    voters.retain(|voter| margin.impairment_of(*voter).is_none());
+    let is_nearly_full = is_one_segment_from_full(world, &voters);
     // The write must also succeed once the stats of the victims are stale.
     world.run_until(world.now + SETTLING_TIME);
     let mut has_written = write_within(world, WRITE_TIMEOUT);
     if !has_written && has_full_leader(world) {
         world.counts.margins_spent_late += 1;
         has_written = write_within(world, RESTART_TIME);
+    }
+    if !has_written && is_nearly_full && reports_full_disks(world) {
+        world.counts.margins_ended_by_full_disks += 1;
+        has_written = delete_within(world, WRITE_TIMEOUT);
     }
     assert!(has_written, "{witness} reports {margin:?}, but no write commits without {victims:?}: {}", describe(world));
     world.counts.margins_spent += 1;
@@ -196,6 +214,19 @@ fn write_within(world: &mut World, timeout: Time) -> bool {
         world.run_until(world.now + 500 * MILLISECOND);
     }
     world.backlog.written > sent
+}
+
+/// Repeats the delete of a key that [`write_within`] has written, and returns whether it has committed in time.
+fn delete_within(world: &mut World, timeout: Time) -> bool {
+    let deadline = world.now + timeout;
+    let jobs = world.jobs();
+    while world.jobs() >= jobs && world.now < deadline {
+        if let Some(leader) = world.leader().filter(|leader| world.members[*leader].paused_until <= world.now) {
+            world.consume(leader, 1);
+        }
+        world.run_until(world.now + 500 * MILLISECOND);
+    }
+    world.jobs() < jobs
 }
 
 /// A cut link lowers the margin. So does a follower in its headroom, which would refuse producers if commits needed it.

@@ -162,6 +162,7 @@ counts! {
     batched_backlogs: "backlogs of short jobs",
     pins_revoked: "copies ended for deletes",
     backlogs_drained: "full backlogs deleted",
+    margins_ended_by_full_disks: "margins that ended when a disk filled",
     margins_of_full_clusters: "frozen faults in a full cluster",
     margins_spent_late: "late writes of a full leader",
     margins_withheld: "frozen faults that left no margin",

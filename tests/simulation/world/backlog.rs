@@ -137,7 +137,7 @@ impl World {
     }
 
     /// Deletes up to so many of the oldest jobs. Like a worker, the consumer waits for its last deletes.
-    fn consume(&mut self, node: usize, count_max: u64) {
+    pub(crate) fn consume(&mut self, node: usize, count_max: u64) {
         let process = self.members[node].running();
         if process.traffic.unanswered().contains(&(DISPATCHER, self.backlog.deleting)) {
             return;
