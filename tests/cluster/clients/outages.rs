@@ -93,7 +93,11 @@ fn one_wrong_clock_deletes_nothing_even_on_the_leader_and_is_reported() {
     cluster.wait_leader();
     cluster.transfer_to(0);
     let wrong = &cluster.nodes[0];
-    wrong.wait_logged("ahead of the majority");
+    // The log keeps a problem's first text, which names a peer if the node has not yet read all clocks.
+    wrong.wait_logged("Its clock is");
+    wrong.wait_status("blames its own clock", |status| {
+        status.0["problems"].to_string().contains("ahead of the majority")
+    });
     assert!(has_problem(wrong, "clock"));
     assert_eq!(hours_left(wrong, "token"), 1);
     let in_two_hours = UNIX_EPOCH.elapsed().expect("1970 has passed").as_secs() + 7_200;
