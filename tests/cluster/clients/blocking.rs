@@ -110,6 +110,22 @@ fn each_command_takes_what_is_there_or_waits_for_it_or_times_out() {
     }
 }
 
+/// Redis refuses this timeout, but ApexKV's releases accept it.
+#[test]
+fn a_read_of_a_stream_waits_with_the_largest_timeout() {
+    let cluster = Cluster::for_redis(3, &[]);
+    for node in leader_and_follower(&cluster) {
+        let mut other = node.redis();
+        for (command, push, expected) in COMMANDS.into_iter().filter(|(command, ..)| command.starts_with("XREAD")) {
+            run_all(&mut other, RESET);
+            let mut blocked = block(node, &[&command.replace('@', &i64::MAX.to_string())]);
+            run_all(&mut other, push);
+            assert_eq!(shown(&next(&mut blocked)), expected, "{command}");
+            wait_metric(node, "blocked_clients", 0);
+        }
+    }
+}
+
 #[test]
 fn bad_arguments_and_wrong_types_fail_at_once() {
     let cluster = Cluster::for_redis(3, &[]);

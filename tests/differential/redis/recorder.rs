@@ -67,11 +67,24 @@ impl Recorder {
             commands: cases.iter().flat_map(Case::commands).collect(),
         };
         self.text += &format!("\n{}\n", group.heading());
-        for ((args, rule), reply) in group.commands.iter().zip(self.session.run(&group)) {
+        let commands = group.commands.iter().map(|(args, rule)| (with_timeout_in_range(args), *rule)).collect();
+        let replies = self.session.run(&Group { commands, ..group });
+        for ((args, rule), reply) in group.commands.iter().zip(replies) {
             let reply = if self.abbreviates { abbreviate(&reply) } else { reply };
             self.text += &format!("{}\n  {reply}\n", show_command(args, *rule));
         }
     }
+}
+
+/// Redis refuses a BLOCK whose deadline overflows. ApexKV's releases wait instead, so a refusal would break programs. The
+/// recording keeps such a command, with the reply that Redis gives for a timeout that is only very long.
+fn with_timeout_in_range(args: &Args) -> Args {
+    let mut args = args.clone();
+    let longest = i64::MAX.to_string().into_bytes();
+    if let Some(at) = args.windows(2).position(|pair| pair[0] == b"BLOCK" && pair[1] == longest) {
+        args[at + 1] = (i64::MAX / 2).to_string().into_bytes();
+    }
+    args
 }
 
 fn show_command(args: &Args, rule: Rule) -> String {
