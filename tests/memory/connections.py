@@ -37,6 +37,9 @@ UPLOAD_BYTES = 1_000_000
 SPARE_CONNECTIONS = 30
 # The workers take some of the spare connections. Their jobs are the largest that the proxy protects.
 WORKERS, JOB_BYTES = 20, 31_000
+JOBS_PER_PUSH = 100
+# A full socket of a link takes more.
+FULL_LINK_BYTES = 12 * KIB
 CLIENT_BUFFER_BYTES = 32 * KIB
 # A state is held until nothing has moved for the first time, but at most for the second.
 QUIET_SECONDS, HOLD_SECONDS = 1.0, 12.0
@@ -213,15 +216,15 @@ def resuming(crowd: Crowd, size: int) -> Callable[[], object]:
     return waiting(crowd)
 
 
-def paused(crowd: Crowd, size: int) -> Callable[[], object]:
-    """The proxy gets no processor, as beside a busy neighbour, until its sockets to both sides are full."""
+@contextlib.contextmanager
+def proxy_paused(crowd: Crowd) -> Iterator[None]:
+    """The proxy gets no processor, as beside a busy neighbour, until its sockets are full."""
     nodes = crowd.nodes
     assert nodes.proxy
-    crowd.subscribe()
     nodes.proxy.child.send_signal(signal.SIGSTOP)
     try:
-        crowd.publish(size, count=2)
-        crowd.begin(crowd.upload(size))
+        at_first = nodes.charged()[PROXY]
+        yield
         before = 0
         while (charged := nodes.charged()[PROXY]) > before + MIB:
             before = charged
@@ -229,7 +232,31 @@ def paused(crowd: Crowd, size: int) -> Callable[[], object]:
         nodes.note_peaks()
     finally:
         nodes.proxy.child.send_signal(signal.SIGCONT)
+    if charged - at_first < crowd.size * FULL_LINK_BYTES:
+        raise Failure(f"the sockets of the paused proxy have taken only {(charged - at_first) // MIB} MiB")
+
+
+def paused(crowd: Crowd, size: int) -> Callable[[], object]:
+    """The sockets to both sides fill."""
+    crowd.subscribe()
+    with proxy_paused(crowd):
+        crowd.publish(size, count=2)
+        crowd.begin(crowd.upload(size))
     return waiting(crowd)
+
+
+def jobs_for_all(crowd: Crowd, size: int) -> Callable[[], object]:
+    """All are blocked workers, and the proxy finds the start of a job on each link."""
+    crowd.begin(Request(command("BRPOP work 0")))
+    wait_until_blocked(crowd.nodes, crowd.size)
+    with proxy_paused(crowd):
+        for jobs in itertools.batched([b"j" * size] * crowd.size, JOBS_PER_PUSH, strict=False):
+            crowd.nodes.redis(command("LPUSH work", *jobs))
+    return waiting(crowd)
+
+
+def wait_until_blocked(nodes: ChargedNodes, count: int) -> None:
+    nodes.scratch.wait_for("the workers to block", lambda: nodes.metrics(nodes.leader())["blocked_clients"] == count)
 
 
 def beside_workers(crowd: Crowd, size: int) -> Callable[[], object]:
@@ -242,15 +269,16 @@ def beside_workers(crowd: Crowd, size: int) -> Callable[[], object]:
             worker.deadline = time.monotonic() + WORKER_SECONDS
             worker.send(pop.data)
         replies = [pool.submit(worker.finish, pop, keeps=True) for worker in workers]
-        nodes = crowd.nodes
-        nodes.scratch.wait_for("the workers to block", lambda: nodes.metrics(nodes.leader())["blocked_clients"] == WORKERS)
+        wait_until_blocked(crowd.nodes, WORKERS)
         crowd.begin(crowd.upload(size))
         for _ in workers:
-            nodes.redis(command("LPUSH work", job))
+            crowd.nodes.redis(command("LPUSH work", job))
             crowd.move_bytes(CHUNK_BYTES)
         lost = sum(reply.exception() is not None or job not in reply.result() for reply in replies)
     if lost:
         raise Failure(f"{lost} of {WORKERS} workers have lost their job")
+    if len(crowd.links) == crowd.size:
+        raise Failure("the proxy has closed no upload while the jobs arrived")
     return waiting(crowd)
 
 
@@ -276,7 +304,7 @@ def states_of(way: Way) -> Iterator[tuple[State, int]]:
 
 def proxy_kinds() -> list[Kind]:
     ways = [Way("resp", "proxied", uses_tls) for uses_tls in (True, False)]
-    only_for_proxy = [(paused, max(SIZES)), (beside_workers, max(SIZES))]
+    only_for_proxy = [(paused, max(SIZES)), (jobs_for_all, 2 * JOB_BYTES), (beside_workers, max(SIZES))]
     return [Kind(way, state, size) for way in ways for state, size in [*states_of(way), *only_for_proxy]]
 
 

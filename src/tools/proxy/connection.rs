@@ -152,8 +152,8 @@ impl ProxiedConnection<'_> {
 
     fn charge_with(&self, expected_bytes: usize) -> Result<(), Close> {
         let bytes = self.state.memory() + self.link.as_ref().map_or(0, Link::memory);
-        let job_bytes = self.state.arriving_job_bytes(self.link.as_ref().map_or(0, |link| link.received.len()));
-        self.proxy.charge(self.application, bytes - job_bytes + expected_bytes);
+        let job_bytes = self.link.as_ref().map_or(0, |link| self.state.arriving_job_memory(&link.received));
+        self.proxy.charge_sparing_job(self.application, bytes + expected_bytes, job_bytes);
         if self.is_evicted() { Err(Close::Memory) } else { Ok(()) }
     }
 

@@ -19,7 +19,7 @@ const READ_AHEAD_BYTES: usize = 2 * PAYLOAD_BYTES_MAX;
 const SOCKET_BYTES_MAX: usize = 16 << 20;
 /// Such a batch fits the window of a leader that waits for memory.
 const SMALL_BATCH_BYTES: usize = 4_000;
-/// A job of up to this size, with its frames, cannot get its worker evicted.
+/// A job of up to this size, with its frames, is spared while it arrives.
 const USUAL_JOB_BYTES: usize = 32 << 10;
 /// A request may be what crashes the leaders.
 const LEADERS_MAX: usize = 3;
@@ -227,11 +227,12 @@ impl Resumable {
         self.input.memory() + self.output.memory() + self.preamble.len() + self.attachment.preamble_change.len()
     }
 
-    /// Returns how much of a usual job has arrived for a blocked worker, including the link's `unparsed_bytes`. That
-    /// part is not charged, because an eviction would lose the job.
-    pub(crate) fn arriving_job_bytes(&self, unparsed_bytes: usize) -> usize {
-        let arrived = self.output.len() - self.released + unparsed_bytes;
-        if self.outlasts_outage() && arrived <= USUAL_JOB_BYTES { arrived } else { 0 }
+    /// Returns the memory of a usual job that is arriving for a blocked worker, including the `unparsed` bytes of the
+    /// link. Released output is not arriving, because the application may leave it unread for ever.
+    pub(crate) fn arriving_job_memory(&self, unparsed: &ByteQueue) -> usize {
+        let awaits_job = self.is_blocked && self.released == 0;
+        let is_usual = self.output.len() + unparsed.len() <= USUAL_JOB_BYTES;
+        if awaits_job && is_usual { self.output.memory() + unparsed.memory() } else { 0 }
     }
 
     /// Returns the output that the application may have.

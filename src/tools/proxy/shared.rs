@@ -45,6 +45,7 @@ pub(super) struct Settings {
 pub(super) struct Application {
     pub(super) socket: TcpStream,
     memory: AtomicUsize,
+    spared_memory: AtomicUsize,
     pub(super) is_evicted: AtomicBool,
     /// A connection that has begun under an old leader can never resume.
     pub(super) is_relayed: AtomicBool,
@@ -52,7 +53,13 @@ pub(super) struct Application {
 
 impl Application {
     pub(super) fn new(socket: TcpStream) -> Application {
-        Application { socket, memory: 0.into(), is_evicted: false.into(), is_relayed: false.into() }
+        Application {
+            socket,
+            memory: 0.into(),
+            spared_memory: 0.into(),
+            is_evicted: false.into(),
+            is_relayed: false.into(),
+        }
     }
 
     pub(super) fn has_hung_up(&self) -> bool {
@@ -78,6 +85,8 @@ pub(super) struct Proxy {
     handshake_ended: Condvar,
     pub(super) connections: Arc<Connections<Application>>,
     pub(super) memory: AtomicUsize,
+    /// The memory of arriving jobs that is not part of `memory`.
+    spared_memory: AtomicUsize,
     /// The limit on `memory`: `--memory`, or what the connections leave of the process's memory.
     pub(super) buffers_max: AtomicUsize,
     /// An equal share of `buffers_max`. Threads must not wait for the lock on the connections while their buffers grow.
@@ -107,6 +116,7 @@ impl Proxy {
             handshake_ended: Condvar::new(),
             connections: Connections::new(),
             memory: 0.into(),
+            spared_memory: 0.into(),
             pauses: Histogram::default(),
             closes: Close::LABELS.map(|label| (label, (Counter::default(), Throttle::new(LOG_INTERVAL)))).into(),
         }
@@ -183,12 +193,33 @@ impl Proxy {
     }
 
     pub(super) fn memory_in_use(&self) -> usize {
-        self.memory.load(SeqCst) + self.connections.count() * CONNECTION_BYTES
+        self.memory.load(SeqCst) + self.spared_memory.load(SeqCst) + self.connections.count() * CONNECTION_BYTES
     }
 
     /// Sets a connection's memory. Above the limit, the largest connections are closed. Far above it, so is every
     /// connection that grows beyond an equal share.
     pub(super) fn charge(&self, application: &Application, bytes: usize) {
+        self.charge_sparing_job(application, bytes, 0);
+    }
+
+    /// Returns how much of an arriving job is not charged. All such jobs get half as much as the buffers, because
+    /// thousands may arrive at once.
+    fn spare(&self, application: &Application, job_bytes: usize) -> usize {
+        let before = application.spared_memory.load(SeqCst);
+        if job_bytes == before {
+            return job_bytes;
+        }
+        let room = (self.buffers_max.load(SeqCst) / 2).saturating_sub(self.spared_memory.load(SeqCst));
+        let spared = job_bytes.min(before + room);
+        application.spared_memory.store(spared, SeqCst);
+        self.spared_memory.fetch_add(spared, SeqCst);
+        self.spared_memory.fetch_sub(before, SeqCst);
+        spared
+    }
+
+    /// Like [`Proxy::charge`], but `job_bytes` of the memory are an arriving job, which an eviction would lose.
+    pub(super) fn charge_sparing_job(&self, application: &Application, bytes: usize, job_bytes: usize) {
+        let bytes = bytes - self.spare(application, job_bytes);
         let before = application.memory.swap(bytes, SeqCst);
         if bytes <= before {
             self.memory.fetch_sub(before - bytes, SeqCst);

@@ -45,18 +45,31 @@ fn the_floor_stays_until_a_leader_has_settled_all_requests() {
     assert_eq!(attach(&mut connection, 3).floor, None);
 }
 
+/// Returns the end of a frame, in a queue that still holds `parsed` bytes before it.
+fn unparsed(parsed: usize, bytes: usize) -> ByteQueue {
+    let mut queue = ByteQueue::default();
+    queue.tail().resize(parsed + bytes, 0);
+    queue.consume(parsed);
+    queue
+}
+
 #[test]
-fn only_the_arriving_part_of_a_usual_job_is_free() {
-    let mut connection = with_request();
-    assert_eq!(connection.arriving_job_bytes(100), 0);
-    reach(&mut connection, Checkpoint { has_advanced: true, demand: Demand::Nothing, ..READY });
-    assert_eq!(connection.receive(FrameKind::Output, &[0; 20_000], &mut Vec::new()), Ok(()));
-    assert_eq!(connection.arriving_job_bytes(100), 20_100);
-    assert_eq!(connection.arriving_job_bytes(USUAL_JOB_BYTES - 20_000), USUAL_JOB_BYTES);
-    assert_eq!(connection.arriving_job_bytes(USUAL_JOB_BYTES - 19_999), 0);
-    // The worker blocks again, and has not read its last job.
-    reach(&mut connection, Checkpoint { has_advanced: true, demand: Demand::Nothing, ..READY });
-    assert_eq!(connection.arriving_job_bytes(0), 0);
+fn only_a_usual_job_is_spared_and_only_while_it_arrives() {
+    for awaits_pushes in [false, true] {
+        let blocked = Checkpoint { has_advanced: true, demand: Demand::Nothing, awaits_pushes, ..READY };
+        let mut connection = with_request();
+        assert_eq!(connection.arriving_job_memory(&unparsed(0, 100)), 0);
+
+        reach(&mut connection, blocked);
+        assert_eq!(connection.receive(FrameKind::Output, &[0; 20_000], &mut Vec::new()), Ok(()));
+        let rest = USUAL_JOB_BYTES - 20_000;
+        assert_eq!(connection.arriving_job_memory(&unparsed(5_000, rest)), USUAL_JOB_BYTES + 5_000);
+        assert_eq!(connection.arriving_job_memory(&unparsed(0, rest + 1)), 0);
+
+        // The worker blocks again, and has not read its last job.
+        reach(&mut connection, blocked);
+        assert_eq!(connection.arriving_job_memory(&unparsed(0, 0)), 0);
+    }
 }
 
 #[test]

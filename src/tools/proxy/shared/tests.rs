@@ -44,3 +44,20 @@ fn the_largest_connection_is_evicted_and_far_above_the_limit_each_that_grows_bey
     assert_eq!(charge(2, 256), [true, false, false, false]);
     assert_eq!(charge(1, 411), [true, true, false, false]);
 }
+
+#[test]
+fn arriving_jobs_are_spared_up_to_half_of_the_limit() {
+    let (proxy, applications) = proxy_with_four_connections();
+    let charged_kib = |number: usize, job_kib: usize| {
+        proxy.charge_sparing_job(&applications[number], (job_kib + 1) << 10, job_kib << 10);
+        applications.each_ref().map(|application| application.memory.load(SeqCst) >> 10)
+    };
+    assert_eq!(charged_kib(0, 400), [1, 0, 0, 0]);
+    assert_eq!(charged_kib(1, 112), [1, 1, 0, 0]);
+    assert_eq!(charged_kib(1, 122), [1, 11, 0, 0]);
+    assert_eq!(charged_kib(2, 30), [1, 11, 31, 0]);
+    // A connection that ends leaves its room to the others.
+    proxy.charge(&applications[0], 0);
+    assert_eq!(charged_kib(2, 30), [0, 11, 1, 0]);
+    assert_eq!(proxy.memory_in_use(), (154 << 10) + 4 * CONNECTION_BYTES);
+}
