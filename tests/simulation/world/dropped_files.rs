@@ -36,7 +36,7 @@ impl World {
         };
         self.counts.snapshots_full += u64::from(member.running().no_room.is_some());
         if let RoomDecision::Refuse(NoRoom::DiskTooSmall(missing)) = decision {
-            self.make_up_for_small_headroom(node, missing, files);
+            self.make_up_for_small_sizes(node, missing, files);
         }
         decision
     }
@@ -44,16 +44,21 @@ impl World {
     /// A snapshot needs two segments beside the reserve. With a headroom of under three segments, a backlog may take
     /// that space, and `docs/full-cluster.md` asks for a larger disk. A server's default is four segments, but the
     /// simulated disks have too few segments for that.
-    fn make_up_for_small_headroom(&mut self, node: usize, missing: u64, files: u32) {
+    ///
+    /// The receiver also counts a block for the unused ends of each file and its hint. A real sender has paid for such
+    /// ends, and has refused its producer so much sooner. A simulated disk does not round lengths up to blocks.
+    fn make_up_for_small_sizes(&mut self, node: usize, missing: u64, files: u32) {
+        const BLOCK: u64 = 4096;
         // The receiver counts two blocks for each file, which add up to several of the small simulated segments.
-        const FILE_OVERHEAD: u64 = 2 * 4096;
+        const FILE_OVERHEAD: u64 = 2 * BLOCK;
         let Some(plan) = self.plan.scarcity else { return };
         let segment = self.plan.segment_bytes;
         let disk = self.members[node].running().shared.surroundings.latest().own_disk;
         let headroom = plan.headroom_bytes.unwrap_or(disk.size / 16);
         let beyond_data = 2 * segment + u64::from(files) * FILE_OVERHEAD;
         let is_due_to_headroom = headroom < 3 * segment && missing + headroom <= beyond_data;
-        if self.backlog.mode == BacklogMode::Draining && is_due_to_headroom {
+        let is_due_to_rounding = missing <= u64::from(files) * BLOCK;
+        if self.backlog.mode == BacklogMode::Draining && (is_due_to_headroom || is_due_to_rounding) {
             let member = &mut self.members[node];
             member.resize_disk(member.disk_bytes.map(|bytes| bytes + missing));
         }
