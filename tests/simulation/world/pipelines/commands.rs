@@ -60,6 +60,11 @@ impl PipelineReply {
         let status = FORMAT.append(reply, &mut bytes);
         PipelineReply { status, bytes }
     }
+
+    /// Whether the request was refused, or has timed out.
+    pub(super) fn is_failure(&self) -> bool {
+        matches!(self.status, Status::Busy | Status::Unknown)
+    }
 }
 
 fn encode(out: &mut ReplyWriter<'_>, _: u64, reply: &Reply<'_>) -> Status {

@@ -216,11 +216,7 @@ impl World {
                 }
                 // The client gets an error, which is right only if a request of the batch was refused or timed out.
                 Status::NotLeader => assert!(
-                    sent.replies
-                        .iter()
-                        .flatten()
-                        .chain(replies)
-                        .any(|made| matches!(made.status, Status::Busy | Status::Unknown)),
+                    sent.has_failure() || replies.iter().any(PipelineReply::is_failure),
                     "request {at} of {:?} has no reply, and cannot be resent: {replies:?}",
                     own.unanswered
                 ),

@@ -172,6 +172,14 @@ impl World {
         }
     }
 
+    /// Notes at once if the Raft thread has refused a direct write. A returned write is no refusal.
+    pub(crate) fn note_pipelined_refusal(&mut self, slot: Slot, outcome: &Outcome) {
+        if matches!(outcome, Outcome::Busy(_)) && PipelineReply::of(&failure(outcome, true)).is_failure() {
+            let (batch, _) = place_of(slot);
+            self.sent_batches[batch].has_refused_write = true;
+        }
+    }
+
     /// Handles the Raft thread's outcome for a direct write.
     pub(crate) fn answer_pipelined_write(&mut self, node: usize, slot: Slot, outcome: &Outcome) {
         let result = match *outcome {

@@ -73,6 +73,8 @@ pub(crate) struct SentBatch {
     replies: Vec<Option<PipelineReply>>,
     /// How many of them the client's node has.
     received: usize,
+    /// Whether the Raft thread has refused a direct write. The leader may die before it makes that reply.
+    has_refused_write: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -91,7 +93,21 @@ struct Attached {
 impl SentBatch {
     fn new(term: u64, requests: Vec<Request<'static>>) -> SentBatch {
         let replies = vec![None; requests.len()];
-        SentBatch { term, requests, forwarded: None, attached: None, run: None, replies, received: 0 }
+        SentBatch {
+            term,
+            requests,
+            forwarded: None,
+            attached: None,
+            run: None,
+            replies,
+            received: 0,
+            has_refused_write: false,
+        }
+    }
+
+    /// Whether the leader has refused a request, or let one time out.
+    fn has_failure(&self) -> bool {
+        self.has_refused_write || self.replies.iter().flatten().any(PipelineReply::is_failure)
     }
 
     fn id(&self, at: usize) -> Option<RequestId> {

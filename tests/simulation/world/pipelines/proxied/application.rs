@@ -85,8 +85,7 @@ impl Application {
         if status == Status::Ok {
             self.keys.check_reply(*command, bytes);
         } else {
-            let mut made = batches.iter().flat_map(|batch| world.sent_batches[*batch].replies.iter().flatten());
-            let has_cause = made.any(|reply| matches!(reply.status, Status::Busy | Status::Unknown));
+            let has_cause = batches.iter().any(|batch| world.sent_batches[*batch].has_failure());
             assert!(status == Status::Busy && has_cause, "{command:?} is told {status:?} after the terms {terms:?}");
         }
         world.counts.proxy_replies += 1;
