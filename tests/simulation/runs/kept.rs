@@ -16,6 +16,12 @@ fn a_leader_shrinks_a_snapshot_that_is_only_a_little_too_large() {
     run_or_panic(&Plan::with_absences(581_821_242).deployed());
 }
 
+/// In this seed, a leader refuses a SET, appends the DEL behind it, and dies before it makes either reply.
+#[test]
+fn the_next_leader_reports_a_write_that_a_dying_leader_has_refused() {
+    run_or_panic(&Plan::with_scarce_space(1_743_544_312).deployed());
+}
+
 #[test]
 fn the_same_seed_gives_the_same_run() {
     let rolls_back =

@@ -365,9 +365,6 @@ impl World {
 
     /// Handles a node's reply to a request.
     pub(crate) fn answer(&mut self, node: usize, reply: Reply<u64>) {
-        if reply.client == PIPELINES {
-            self.note_pipelined_refusal(reply.slot, &reply.outcome);
-        }
         let reads_state = matches!(reply.client, DIRECT | PIPELINES);
         // A reply must not overtake one that is blocked.
         if reads_state && (self.is_partial(node) || !self.blocked.is_empty()) {

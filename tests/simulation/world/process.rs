@@ -282,6 +282,7 @@ impl World {
         if let Some(error) = fatal {
             return self.fatal(node, &error);
         }
+        self.note_pipelined_refusals(&replies);
         let intact = self.members[node].rolled_back.is_none();
         for job in &jobs {
             let Job::Install(installation) = job else { continue };

@@ -12,7 +12,7 @@ use apexkv::executor::solo::SoloJob;
 use apexkv::keyspace::command::flags::BLIND;
 use apexkv::protocols::etcd::put_procedure;
 use apexkv::replica::event::{ClientBatch, Event, Slot};
-use apexkv::replica::outcome::Outcome;
+use apexkv::replica::outcome::{self, Outcome};
 use apexkv::replica::permissions::Permissions;
 use apexkv::runtime::deadline::Deadline;
 use apexkv::service::fault::Fault;
@@ -172,11 +172,14 @@ impl World {
         }
     }
 
-    /// Notes at once if the Raft thread has refused a direct write. A returned write is no refusal.
-    pub(crate) fn note_pipelined_refusal(&mut self, slot: Slot, outcome: &Outcome) {
-        if matches!(outcome, Outcome::Busy(_)) && PipelineReply::of(&failure(outcome, true)).is_failure() {
-            let (batch, _) = place_of(slot);
-            self.sent_batches[batch].has_refused_write = true;
+    /// Notes the direct writes that the Raft thread has refused in a turn, because the process may die before a
+    /// responder delivers these outcomes. A returned write is no refusal.
+    pub(crate) fn note_pipelined_refusals(&mut self, outcomes: &[outcome::Reply<u64>]) {
+        for outcome::Reply { slot, outcome, .. } in outcomes.iter().filter(|reply| reply.client == PIPELINES) {
+            if matches!(outcome, Outcome::Busy(_)) && PipelineReply::of(&failure(outcome, true)).is_failure() {
+                let (batch, _) = place_of(*slot);
+                self.sent_batches[batch].has_refused_write = true;
+            }
         }
     }
 
