@@ -51,14 +51,19 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u6
     wait_for(world, "does not agree after its backlog", |world| agree(world, isolated));
 }
 
+/// The index keeps its 4,096 small hash tables when they become empty. Batches of short jobs allocate most of them, which
+/// would fill a small simulated index for good.
+const EMPTY_TABLES_BYTES: u64 = 4096 * 36;
+
 /// In half of the seeds, the disks differ.
 fn shrink_disks(world: &mut World, plan: ScarcityPlan, nodes: &[usize]) {
     let spread = world.random.below(2) * plan.disk_bytes.1 / 2;
+    let tables = if plan.has_batches { EMPTY_TABLES_BYTES } else { 0 };
     for node in nodes {
         let member = &mut world.members[*node];
         let store = &member.running().store;
         let bytes = plan.disk_bytes.1 + store.live_bytes() + world.random.below(spread);
-        member.index_capacity = plan.index_bytes.map(|(_, largest)| store.index_bytes() + largest);
+        member.index_capacity = plan.index_bytes.map(|(_, largest)| store.index_bytes() + tables + largest);
         member.resize_disk(Some(bytes.max(member.disk.used_bytes() - member.fixed_bytes)));
     }
     // Every node measures its disk, and reports.
