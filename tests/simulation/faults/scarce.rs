@@ -1,11 +1,14 @@
 //! A backlog fills the disks or the index. While a majority runs that can hold the backlog, a consumer must be able to
 //! delete all of it in any order. Then the producer must be accepted again, although nobody adds space.
 
+use apexkv::replica::headroom::DiskSpace;
+
 use crate::simulation::faults::absences::mask_of;
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, ScarcityPlan};
 use crate::simulation::runs::{STEP, agree, wait_for};
 use crate::simulation::world::World;
 use crate::simulation::world::backlog::BacklogMode;
+use crate::simulation::world::node::number_of;
 
 /// The nodes outside the mask `isolated` must be intact, and have ample space.
 pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u64) {
@@ -51,8 +54,8 @@ pub(crate) fn endure_backlog(world: &mut World, plan: ScarcityPlan, isolated: u6
     wait_for(world, "does not agree after its backlog", |world| agree(world, isolated));
 }
 
-/// The index keeps its 4,096 small hash tables when they become empty. Batches of short jobs allocate most of them, which
-/// would fill a small simulated index for good.
+/// The index keeps each of its 4,096 hash tables at the smallest size when the table becomes empty. Batches of short jobs
+/// allocate most of the tables, which would fill a small simulated index for good.
 const EMPTY_TABLES_BYTES: u64 = 4096 * 36;
 
 /// In half of the seeds, the disks differ.
@@ -66,8 +69,22 @@ fn shrink_disks(world: &mut World, plan: ScarcityPlan, nodes: &[usize]) {
         member.index_capacity = plan.index_bytes.map(|(_, largest)| store.index_bytes() + tables + largest);
         member.resize_disk(Some(bytes.max(member.disk.used_bytes() - member.fixed_bytes)));
     }
-    // Every node measures its disk, and reports.
     world.run_until(world.now + SECOND);
+    // Healing ends a pause at once for the Raft thread only. The thread `vitals` sleeps until the pause was due to end.
+    wait_for(world, "does not report its disks", |world| nodes.iter().all(|node| knows_disks(world, *node, nodes)));
+}
+
+/// Whether `node` has measured its own disk at its current size, and has such a report from each voter among `nodes`.
+fn knows_disks(world: &World, node: usize, nodes: &[usize]) -> bool {
+    let Some(process) = &world.members[node].process else { return false };
+    let known = process.shared.surroundings.latest();
+    let is_current = |owner: usize, disk: DiskSpace| world.members[owner].disk_bytes == Some(disk.size);
+    let has_report = |peer: usize| {
+        known.peers_disks.iter().any(|report| report.node == number_of(peer) && is_current(peer, report.disk))
+    };
+    let voters = &process.replica().node().config().voters;
+    let mut peers = nodes.iter().copied().filter(|peer| *peer != node && voters.contains(&number_of(*peer)));
+    is_current(node, known.own_disk) && peers.all(has_report)
 }
 
 fn fill(world: &mut World) {

@@ -22,6 +22,12 @@ fn the_next_leader_reports_a_write_that_a_dying_leader_has_refused() {
     run_or_panic(&Plan::with_scarce_space(1_743_544_312).deployed());
 }
 
+/// In this seed, a follower with the smaller disk takes entries for seconds before its first report reaches the leader.
+#[test]
+fn a_backlog_begins_only_when_the_leader_knows_all_disks() {
+    run_or_panic(&Plan::with_scarce_space(3_248_857_074).deployed());
+}
+
 #[test]
 fn the_same_seed_gives_the_same_run() {
     let rolls_back =
